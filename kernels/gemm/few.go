@@ -57,7 +57,7 @@ func (l *level) few(w *Workspace, p *Product) bool {
 	parallel.For(p.N/stripCols, p.time(), job{Product: *p, w: w}, job.sweepStrips)
 	if whole < p.N {
 		rest := p.Columns(whole, p.N)
-		l.block(w, &rest, false)
+		l.blocks(w, &rest)
 	}
 	return true
 }

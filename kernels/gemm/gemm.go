@@ -7,12 +7,17 @@
 // tile can broadcast its elements at any stride. B is packed only if it is transposed, or if enough rows of C use
 // it to amortize the cost. A bfloat16 B is widened while it is packed. Products with few rows read B in place.
 //
-// Rounding differs between instruction sets. With the build tag openblas, large products use OpenBLAS.
+// If B has at most 48 columns and no gaps between its rows, the elements that follow it in its slice are prefetched.
+// Weights that are stored as a sequence of such panels are therefore read from memory without waiting or packing.
+//
+// Rounding differs between instruction sets. With the build tag openblas, large products use OpenBLAS, which
+// computes each product on one thread, whatever --threads says.
 package gemm
 
 import (
 	"fmt"
 	"time"
+	"unsafe"
 
 	"github.com/gorun-ml/gorun/internal/sys/parallel"
 )
@@ -75,7 +80,7 @@ type Workspace struct {
 	a, b  []float32 // rounded or widened operands
 	sums  []float32
 
-	gathered []float32 // a block of a transposed A
+	gathered []float32 // a group of rows of a transposed A
 	groups   []group   // A, quantized for an Int8Matrix
 }
 
@@ -110,13 +115,18 @@ const depth = 384
 // bfloat16 B is packed regardless.
 const packFrom = 6
 
-// gatherFrom is the minimum number of columns of C for which a large transposed A is packed. Without packing,
-// consecutive elements of a row of op(A) are in different cache lines, and often in different pages.
+// narrow is the largest row stride of a matrix that the tiles read as fast as a packed one. It is a multiple of
+// the height and the width of every assembly tile.
+const narrow = 48
+
+// gatherFrom is the minimum number of columns of C for which a large transposed A is packed.
 const gatherFrom = 384
 
-// blockBytes is the size of one block of rows of A. Each block is multiplied by all of B before the next one
-// starts. A block fits in the L2 cache, and the TLB can map both it and its rows of C.
+// blockBytes is how much of one operand stays in the L2 cache while the other operand passes by.
 const blockBytes = 256 << 10
+
+// largeA is the number of bytes from which the part of A that multiplies a block is assumed not to stay in the L2 cache.
+const largeA = blockBytes * 5 / 3
 
 // multiply computes the matrix multiplication p.
 func (l *level) multiply(w *Workspace, p *Product) {
@@ -136,79 +146,81 @@ func (l *level) multiply(w *Workspace, p *Product) {
 // blockRows returns the number of rows of A that fill blockBytes.
 func (l *level) blockRows(p *Product) int { return blockBytes / 4 / min(depth, p.K) / l.rows * l.rows }
 
-// blocks computes p on one thread, one block of rows of A at a time.
+// A block is the part of op(B) that is packed at a time: rows [k, k+depth) and columns [j, j+cols). It consists of
+// panels, which are as wide as a tile.
+type block struct {
+	k, depth, j, cols int
+	packed            []float32 // the panels, one after another; nil if B is read in place
+}
+
+// blocks computes p on one thread. It packs each element of B at most once.
+//
+// Normally a block is a single panel, which is multiplied by all rows of A. If A is too tall for the cache, a block
+// has as many panels as fit the cache, and A passes by in groups of a few rows.
 func (l *level) blocks(w *Workspace, p *Product) {
-	block := l.blockRows(p)
-	gather := p.TransA && p.M > block && p.N >= gatherFrom
-	// Each block packs all of B again, which is not worthwhile for a small last block.
-	if p.TransA && !gather || p.M <= block+2*block/3 {
-		block = p.M
+	width := l.lanes * l.vectors
+	pack := p.TransB || p.B16 != nil || p.M >= packFrom*l.rows && p.LDB > max(width, narrow)
+	cols, rows := width, p.M
+	row := 4 * min(depth, p.K) // bytes of A for each row of C, and of B for each column
+	tall := p.M*row > largeA && (!p.TransA || p.N >= gatherFrom)
+	if tall {
+		panels := (p.N + width - 1) / width
+		parts := (p.N*row-1)/blockBytes + 1
+		cols, rows = (panels+parts-1)/parts*width, narrow
 	}
-	for i := 0; i < p.M; i += block {
-		part := p.rows(i, min(i+block, p.M))
-		l.block(w, &part, gather)
+	for k := 0; k < p.K; k += depth {
+		for j := 0; j < p.N; j += cols {
+			b := block{k: k, depth: min(depth, p.K-k), j: j, cols: min(cols, p.N-j)}
+			if pack {
+				l.packBlock(w, p, &b)
+			}
+			for i := 0; i < p.M; i += rows {
+				l.group(w, p, &b, i, min(i+rows, p.M), tall && p.TransA)
+			}
+		}
 	}
 }
 
-// block multiplies all rows of A by one tile-wide panel of B at a time. If gather is set, it first packs a
-// transposed A in the order in which the tiles read it.
-func (l *level) block(w *Workspace, p *Product, gather bool) {
+// group multiplies rows [first, end) of op(A) by a block of B. If gather is set, it first packs those rows.
+func (l *level) group(w *Workspace, p *Product, b *block, first, end int, gather bool) {
+	t := tile{depth: b.depth, bStep: p.LDB * 4, cStep: p.LDC * 4, alpha: p.Alpha, beta: p.Beta}
+	var a []float32
+	switch {
+	case gather:
+		a, t.rowStep, t.depthStep = l.gather(w, p, b, first, end), 4, narrow*4
+	case p.TransA:
+		a, t.rowStep, t.depthStep = p.A[b.k*p.LDA+first:], 4, p.LDA*4
+	default:
+		a, t.rowStep, t.depthStep = p.A[first*p.LDA+b.k:], p.LDA*4, 4
+	}
+	if b.k > 0 {
+		t.beta = 1
+	}
+	last := b.k+b.depth == p.K
+	if last && p.ReLU {
+		t.relu = 1
+	}
 	width := l.lanes * l.vectors
-	pack := p.TransB || p.B16 != nil || p.M >= packFrom*l.rows && p.LDB > width
-	if size := min(depth, p.K) * width; pack && len(w.panel) < size {
-		w.panel = make([]float32, size)
-	}
-	t := tile{rowStep: p.LDA * 4, depthStep: 4, bStep: p.LDB * 4, cStep: p.LDC * 4, alpha: p.Alpha}
-	if p.TransA {
-		t.rowStep, t.depthStep = t.depthStep, t.rowStep
-	}
-	for k := 0; k < p.K; k += depth {
-		t.depth = min(depth, p.K-k)
-		t.beta = p.Beta
-		if k > 0 {
-			t.beta = 1
+	next := l.lookahead(p, b, first, end)
+	for j := b.j; j < b.j+b.cols; j += width {
+		l.columns(&t, min(width, p.N-j))
+		if b.packed != nil {
+			t.b, t.bStep = &b.packed[(j-b.j)*b.depth], width*4
+		} else {
+			t.b = &p.B[b.k*p.LDB+j]
 		}
-		if gather {
-			l.gather(w, p, k, t.depth)
-			t.depthStep = 4 * l.rows
+		l.load(&t)
+		t.ahead = uintptr(unsafe.Pointer(t.b)) // an unmapped address would cost a page table walk in each step
+		if last && p.Bias != nil {
+			t.bias = &p.Bias[j]
 		}
-		last := k+t.depth == p.K
-		if last && p.ReLU {
-			t.relu = 1
-		}
-		for j := 0; j < p.N; j += width {
-			cols := min(width, p.N-j)
-			l.columns(&t, cols)
-			switch {
-			case p.B16 != nil:
-				l.packHalves(w, p, k, t.depth, j, cols)
-			case pack:
-				l.pack(w.panel, p, k, t.depth, j, cols)
-			default:
-				t.b = &p.B[k*p.LDB+j]
+		for i := first; i < end; i += l.rows {
+			if next.step > 0 {
+				next.prefetch(&t)
 			}
-			if pack {
-				t.b, t.bStep = &w.panel[0], width*4
-			}
-			l.load(&t)
-			if last && p.Bias != nil {
-				t.bias = &p.Bias[j]
-			}
-			next := l.nextPanel(p, k, j)
-			for i := 0; i < p.M; i += l.rows {
-				next.prefetch(l)
-				t.rows = min(l.rows, p.M-i)
-				switch {
-				case gather:
-					t.a = &w.gathered[i*t.depth]
-				case p.TransA:
-					t.a = &p.A[k*p.LDA+i]
-				default:
-					t.a = &p.A[i*p.LDA+k]
-				}
-				t.c = &p.C[i*p.LDC+j]
-				l.run(&t)
-			}
+			t.rows = min(l.rows, end-i)
+			t.a, t.c = &a[(i-first)*t.rowStep/4], &p.C[i*p.LDC+j]
+			l.run(&t)
 		}
 	}
 }

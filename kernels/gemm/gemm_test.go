@@ -149,10 +149,18 @@ func TestLarge(t *testing.T) {
 	})
 }
 
-// TestGathered has a transposed A of two blocks and a part of a tile, in two depths.
+// TestTall has an A that passes by in groups of rows, and a B of two blocks in its first depth.
+func TestTall(t *testing.T) {
+	r := rand.New(rand.NewPCG(3, 7))
+	p := random(r, largeA/4/depth+5, blockBytes/4/depth+21, depth+3)
+	p.TransA, p.LDA, p.Alpha, p.Bias = false, p.K, 1, p.B[:p.N]
+	eachLevel(t, func(t *testing.T, l *level) { check(t, l.multiply, new(Workspace), p) })
+}
+
+// TestGathered has a transposed A of several groups of rows and a part of a tile, in two depths.
 func TestGathered(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 6))
-	p := random(r, 2*blockBytes/4/depth-45, gatherFrom+1, depth+11)
+	p := random(r, largeA/4/depth+5, gatherFrom+1, depth+11)
 	p.TransA, p.LDA, p.Alpha = true, p.M, 1
 	eachLevel(t, func(t *testing.T, l *level) {
 		var w Workspace

@@ -57,22 +57,13 @@ func (l *level) turn(dst, src []float32, dstStep, srcStep, fours int) {
 	turnAVX2(&dst[0], &src[0], 4*dstStep, 4*srcStep, fours)
 }
 
-// copyRows copies rows of one tile's width that are srcStep elements apart.
-func (l *level) copyRows(dst, src []float32, dstStep, srcStep, rows int) {
+// copyRows copies rows of whole vectors. dstStep and srcStep are row strides in elements.
+func (l *level) copyRows(dst, src []float32, dstStep, srcStep, rows, vectors int) {
 	if l.kind >= avx512 {
-		copyRowsAVX512(&dst[0], &src[0], 4*dstStep, 4*srcStep, rows)
+		copyRowsAVX512(&dst[0], &src[0], 4*dstStep, 4*srcStep, rows, vectors)
 		return
 	}
-	copyRowsAVX2(&dst[0], &src[0], 4*dstStep, 4*srcStep, rows)
-}
-
-// prefetchRows prefetches rows of one tile's width that are step bytes apart. Any address is allowed.
-func (l *level) prefetchRows(src uintptr, step, rows int) {
-	if l.kind >= avx512 {
-		prefetchRowsAVX512(src, step, rows)
-		return
-	}
-	prefetchRowsAVX2(src, step, rows)
+	copyRowsAVX2(&dst[0], &src[0], 4*dstStep, 4*srcStep, rows, vectors)
 }
 
 // widenRows converts rows of whole vectors from bfloat16 to float32.

@@ -16,9 +16,9 @@ func (l *level) run(t *tile) { t.plain() }
 // The following functions are stubs for the amd64 assembly. The pure Go implementation never calls them.
 func (l *level) turn(dst, src []float32, dstStep, srcStep, fours int) {}
 
-func (l *level) copyRows(dst, src []float32, dstStep, srcStep, rows int) {}
+func (l *level) copyRows(dst, src []float32, dstStep, srcStep, rows, vectors int) {}
 
-func (*level) prefetchRows(uintptr, int, int) {}
+func prefetchRows(src uintptr, step, rows, bytes int) {}
 
 func widenRows(dst []float32, src []uint16, dstStep, srcStep, rows, vectors int) {}
 

@@ -2,18 +2,26 @@ package gemm
 
 import "math"
 
+// packBlock packs the panels of b into w.panel, and sets b.packed.
+func (l *level) packBlock(w *Workspace, p *Product, b *block) {
+	width := l.lanes * l.vectors
+	b.packed = grown(&w.panel, (b.cols+width-1)/width*width*b.depth)
+	for j := 0; j < b.cols; j += width {
+		panel, cols := b.packed[j*b.depth:], min(width, b.cols-j)
+		if p.B16 != nil {
+			l.packHalves(w, panel, p, b.k, b.depth, b.j+j, cols)
+		} else {
+			l.pack(panel, p, b.k, b.depth, b.j+j, cols)
+		}
+	}
+}
+
 // pack copies the depth × cols block of op(B) that starts at row k and column j into panel. The copy is row-major,
 // and its row stride is the width of the kernel's tile.
 func (l *level) pack(panel []float32, p *Product, k, depth, j, cols int) {
 	width := l.lanes * l.vectors
 	if !p.TransB {
-		if l.kind != portable && cols == width {
-			l.copyRows(panel, p.B[k*p.LDB+j:], width, p.LDB, depth)
-			return
-		}
-		for r := range depth {
-			copy(panel[r*width:][:cols], p.B[(k+r)*p.LDB+j:])
-		}
+		l.copyColumns(panel, p.B[k*p.LDB+j:], width, p.LDB, depth, cols)
 		return
 	}
 	c, fours := 0, depth/4
@@ -46,31 +54,37 @@ func (l *level) pack(panel []float32, p *Product, k, depth, j, cols int) {
 	}
 }
 
-// gather packs the range [k, k+depth) of the K dimension of a transposed A into w.gathered, so that the elements
-// that each kernel tile reads are contiguous.
-func (l *level) gather(w *Workspace, p *Product, k, depth int) {
-	to := grown(&w.gathered, (p.M+l.rows)*depth)
-	const together = 8 // rows per pass, so that whole cache lines are written together
-	for first := 0; first < depth; first += together {
-		for i := 0; i < p.M; i += l.rows {
-			n := min(l.rows, p.M-i)
-			for r := first; r < min(first+together, depth); r++ {
-				copy(to[i*depth+r*l.rows:][:n], p.A[(k+r)*p.LDA+i:])
-			}
-		}
+// gather packs the elements of a transposed A that multiply block b in rows [first, end) of C. It returns a matrix
+// with a row stride of narrow. Without packing, each depth step of a tile would read from a different page, and the
+// cache lines would compete for a few sets of the cache.
+func (l *level) gather(w *Workspace, p *Product, b *block, first, end int) []float32 {
+	to := grown(&w.gathered, b.depth*narrow)
+	l.copyColumns(to, p.A[b.k*p.LDA+first:], narrow, p.LDA, b.depth, end-first)
+	return to
+}
+
+// copyColumns copies a matrix of rows × cols. dstStep and srcStep are row strides in elements.
+func (l *level) copyColumns(dst, src []float32, dstStep, srcStep, rows, cols int) {
+	done := 0
+	if l.kind != portable && cols >= l.lanes {
+		done = cols / l.lanes * l.lanes
+		l.copyRows(dst, src, dstStep, srcStep, rows, cols/l.lanes)
+	}
+	for r := 0; r < rows && done < cols; r++ {
+		copy(dst[r*dstStep:][done:cols], src[r*srcStep+done:])
 	}
 }
 
-// packHalves copies a panel of a bfloat16 B into w.panel as float32, in the same layout as pack. A transposed B is
+// packHalves copies a panel of a bfloat16 B into panel as float32, in the same layout as pack. A transposed B is
 // first widened and then transposed.
-func (l *level) packHalves(w *Workspace, p *Product, k, depth, j, cols int) {
+func (l *level) packHalves(w *Workspace, panel []float32, p *Product, k, depth, j, cols int) {
 	if !p.TransB {
-		l.widen(w.panel, p.B16[k*p.LDB+j:], l.lanes*l.vectors, p.LDB, depth, cols)
+		l.widen(panel, p.B16[k*p.LDB+j:], l.lanes*l.vectors, p.LDB, depth, cols)
 		return
 	}
 	wide := Product{TransB: true, B: grown(&w.b, cols*depth), LDB: depth}
 	l.widen(wide.B, p.B16[j*p.LDB+k:], depth, p.LDB, cols, depth)
-	l.pack(w.panel, &wide, 0, depth, 0, cols)
+	l.pack(panel, &wide, 0, depth, 0, cols)
 }
 
 // widen converts rows of bfloat16 to float32.

@@ -13,6 +13,8 @@ type tile struct {
 	bStep, cStep       int // row strides of B and C
 	depth, whole       int // whole is the number of depth steps that may read past the tile's last column
 	rows, vectors      int
+	ahead              uintptr   // prefetched during the first depth step; any address is allowed
+	aheadStep          int       // added to ahead after each depth step
 	mask               [8]uint64 // for the last vector: one bit per lane, or one word per lane on AVX2
 	alpha, beta        float32
 	relu               uint32

@@ -14,15 +14,15 @@ func tileAVX2(t *byte)
 //go:noescape
 func turnAVX2(dst *float32, src *float32, dstStep int, srcStep int, fours int)
 
-// copyRowsAVX2 copies rows of a tile's width; steps are in bytes.
+// copyRowsAVX2 copies rows of whole vectors; steps are in bytes.
 //
 //go:noescape
-func copyRowsAVX2(dst *float32, src *float32, dstStep int, srcStep int, rows int)
+func copyRowsAVX2(dst *float32, src *float32, dstStep int, srcStep int, rows int, vectors int)
 
-// prefetchRowsAVX2 prefetches rows of a tile's width; the step is in bytes.
+// prefetchRows prefetches rows; the step is in bytes.
 //
 //go:noescape
-func prefetchRowsAVX2(src uintptr, step int, rows int)
+func prefetchRows(src uintptr, step int, rows int, bytes int)
 
 // widenRowsAVX2 widens rows of bfloat16; steps are in bytes.
 //
@@ -49,15 +49,10 @@ func tileAVX512(t *byte)
 //go:noescape
 func turnAVX512(dst *float32, src *float32, dstStep int, srcStep int, fours int)
 
-// copyRowsAVX512 copies rows of a tile's width; steps are in bytes.
+// copyRowsAVX512 copies rows of whole vectors; steps are in bytes.
 //
 //go:noescape
-func copyRowsAVX512(dst *float32, src *float32, dstStep int, srcStep int, rows int)
-
-// prefetchRowsAVX512 prefetches rows of a tile's width; the step is in bytes.
-//
-//go:noescape
-func prefetchRowsAVX512(src uintptr, step int, rows int)
+func copyRowsAVX512(dst *float32, src *float32, dstStep int, srcStep int, rows int, vectors int)
 
 // tileBFloat16 computes one tile of at most 8 rows and 3 vectors.
 //

@@ -5,103 +5,123 @@
 #include "textflag.h"
 
 // func tileAVX2(t *byte)
-// Requires: AVX, FMA3
+// Requires: AVX, FMA3, MMX+
 TEXT ·tileAVX2(SB), NOSPLIT, $0-8
-	MOVQ    t+0(FP), AX
-	VMOVUPS 96(AX), Y0
-	MOVQ    80(AX), CX
-	MOVQ    88(AX), DX
-	CMPQ    CX, $0x06
-	JNE     fewer_than_6_rows
-	CMPQ    DX, $0x02
-	JNE     rows_6_fewer_than_2_vectors
-	VXORPS  Y1, Y1, Y1
-	VXORPS  Y2, Y2, Y2
-	VXORPS  Y3, Y3, Y3
-	VXORPS  Y4, Y4, Y4
-	VXORPS  Y5, Y5, Y5
-	VXORPS  Y6, Y6, Y6
-	VXORPS  Y7, Y7, Y7
-	VXORPS  Y8, Y8, Y8
-	VXORPS  Y9, Y9, Y9
-	VXORPS  Y10, Y10, Y10
-	VXORPS  Y11, Y11, Y11
-	VXORPS  Y12, Y12, Y12
-	MOVQ    32(AX), CX
-	MOVQ    40(AX), DX
-	MOVQ    48(AX), BX
-	MOVQ    8(AX), SI
-	MOVQ    (AX), DI
-	LEAQ    (DI)(CX*2), R8
-	ADDQ    CX, R8
-	MOVQ    64(AX), R9
-	MOVQ    72(AX), R10
-	SUBQ    R10, R9
-	TESTQ   R10, R10
-	JZ      rest_6_by_2
+	MOVQ       t+0(FP), AX
+	VMOVUPS    112(AX), Y0
+	MOVQ       80(AX), CX
+	MOVQ       88(AX), DX
+	CMPQ       CX, $0x06
+	JNE        fewer_than_6_rows
+	CMPQ       DX, $0x02
+	JNE        rows_6_fewer_than_2_vectors
+	VXORPS     Y1, Y1, Y1
+	VXORPS     Y2, Y2, Y2
+	VXORPS     Y3, Y3, Y3
+	VXORPS     Y4, Y4, Y4
+	VXORPS     Y5, Y5, Y5
+	VXORPS     Y6, Y6, Y6
+	VXORPS     Y7, Y7, Y7
+	VXORPS     Y8, Y8, Y8
+	VXORPS     Y9, Y9, Y9
+	VXORPS     Y10, Y10, Y10
+	VXORPS     Y11, Y11, Y11
+	VXORPS     Y12, Y12, Y12
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	IMUL3Q     $0x05, 32(AX), R11
+	MOVQ       64(AX), R12
+	MOVQ       72(AX), R13
+	SUBQ       R13, R12
+	IMULQ      DI, R13
+	ADDQ       R13, DX
+	NEGQ       R13
+	JZ         after_whole_depth_6_by_2
 
 whole_depth_6_by_2:
-	VMOVUPS      (SI), Y13
-	VMOVUPS      32(SI), Y14
-	VBROADCASTSS (DI), Y15
+	VMOVUPS      (DX)(R13*1), Y13
+	VMOVUPS      32(DX)(R13*1), Y14
+	VBROADCASTSS (CX), Y15
 	VFMADD231PS  Y13, Y15, Y1
 	VFMADD231PS  Y14, Y15, Y2
-	VBROADCASTSS (DI)(CX*1), Y15
+	VBROADCASTSS (CX)(R9*1), Y15
 	VFMADD231PS  Y13, Y15, Y3
 	VFMADD231PS  Y14, Y15, Y4
-	VBROADCASTSS (DI)(CX*2), Y15
+	VBROADCASTSS (CX)(R9*2), Y15
 	VFMADD231PS  Y13, Y15, Y5
 	VFMADD231PS  Y14, Y15, Y6
-	VBROADCASTSS (R8), Y15
+	VBROADCASTSS (CX)(R10*1), Y15
 	VFMADD231PS  Y13, Y15, Y7
 	VFMADD231PS  Y14, Y15, Y8
-	VBROADCASTSS (R8)(CX*1), Y15
+	VBROADCASTSS (CX)(R9*4), Y15
 	VFMADD231PS  Y13, Y15, Y9
 	VFMADD231PS  Y14, Y15, Y10
-	VBROADCASTSS (R8)(CX*2), Y15
+	VBROADCASTSS (CX)(R11*1), Y15
 	VFMADD231PS  Y13, Y15, Y11
 	VFMADD231PS  Y14, Y15, Y12
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R10
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R13
 	JNZ          whole_depth_6_by_2
 
-rest_6_by_2:
-	TESTQ R9, R9
-	JZ    done_6_by_2
+after_whole_depth_6_by_2:
+	IMULQ DI, R12
+	ADDQ  R12, DX
+	NEGQ  R12
+	JZ    after_depth_6_by_2
 
 depth_6_by_2:
-	VMOVUPS      (SI), Y13
-	VMASKMOVPS   32(SI), Y0, Y14
-	VBROADCASTSS (DI), Y15
+	VMOVUPS      (DX)(R12*1), Y13
+	VMASKMOVPS   32(DX)(R12*1), Y0, Y14
+	VBROADCASTSS (CX), Y15
 	VFMADD231PS  Y13, Y15, Y1
 	VFMADD231PS  Y14, Y15, Y2
-	VBROADCASTSS (DI)(CX*1), Y15
+	VBROADCASTSS (CX)(R9*1), Y15
 	VFMADD231PS  Y13, Y15, Y3
 	VFMADD231PS  Y14, Y15, Y4
-	VBROADCASTSS (DI)(CX*2), Y15
+	VBROADCASTSS (CX)(R9*2), Y15
 	VFMADD231PS  Y13, Y15, Y5
 	VFMADD231PS  Y14, Y15, Y6
-	VBROADCASTSS (R8), Y15
+	VBROADCASTSS (CX)(R10*1), Y15
 	VFMADD231PS  Y13, Y15, Y7
 	VFMADD231PS  Y14, Y15, Y8
-	VBROADCASTSS (R8)(CX*1), Y15
+	VBROADCASTSS (CX)(R9*4), Y15
 	VFMADD231PS  Y13, Y15, Y9
 	VFMADD231PS  Y14, Y15, Y10
-	VBROADCASTSS (R8)(CX*2), Y15
+	VBROADCASTSS (CX)(R11*1), Y15
 	VFMADD231PS  Y13, Y15, Y11
 	VFMADD231PS  Y14, Y15, Y12
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R12
 	JNZ          depth_6_by_2
 
-done_6_by_2:
-	CMPL         124(AX), $0x00
+after_depth_6_by_2:
+	CMPL         140(AX), $0x00
 	JE           parts_6_by_2
-	VBROADCASTSS 160(AX), Y0
+	VBROADCASTSS 176(AX), Y0
 	VMULPS       Y0, Y1, Y1
 	VMULPS       Y0, Y2, Y2
 	VMULPS       Y0, Y3, Y3
@@ -115,11 +135,11 @@ done_6_by_2:
 	VMULPS       Y0, Y11, Y11
 	VMULPS       Y0, Y12, Y12
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_whole_6_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y0
+	VBROADCASTSS 180(AX), Y0
 	VMOVUPS      (CX), Y13
 	VFMADD231PS  Y13, Y0, Y1
 	VMOVUPS      32(CX), Y13
@@ -171,7 +191,7 @@ fresh_whole_6_by_2:
 	VADDPS  Y0, Y12, Y12
 
 unbiased_whole_6_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_whole_6_by_2
 	VXORPS Y0, Y0, Y0
 	VMAXPS Y1, Y0, Y1
@@ -211,7 +231,7 @@ linear_whole_6_by_2:
 	RET
 
 parts_6_by_2:
-	VBROADCASTSS 160(AX), Y13
+	VBROADCASTSS 176(AX), Y13
 	VMULPS       Y13, Y1, Y1
 	VMULPS       Y13, Y2, Y2
 	VMULPS       Y13, Y3, Y3
@@ -225,11 +245,11 @@ parts_6_by_2:
 	VMULPS       Y13, Y11, Y11
 	VMULPS       Y13, Y12, Y12
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_6_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y13
+	VBROADCASTSS 180(AX), Y13
 	VMOVUPS      (CX), Y14
 	VFMADD231PS  Y14, Y13, Y1
 	VMASKMOVPS   32(CX), Y0, Y14
@@ -281,7 +301,7 @@ fresh_6_by_2:
 	VADDPS     Y13, Y12, Y12
 
 unbiased_6_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_6_by_2
 	VXORPS Y13, Y13, Y13
 	VMAXPS Y1, Y13, Y1
@@ -321,73 +341,93 @@ linear_6_by_2:
 	RET
 
 rows_6_fewer_than_2_vectors:
-	VXORPS Y1, Y1, Y1
-	VXORPS Y2, Y2, Y2
-	VXORPS Y3, Y3, Y3
-	VXORPS Y4, Y4, Y4
-	VXORPS Y5, Y5, Y5
-	VXORPS Y6, Y6, Y6
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
-	MOVQ   72(AX), R10
-	SUBQ   R10, R9
-	TESTQ  R10, R10
-	JZ     rest_6_by_1
+	VXORPS     Y1, Y1, Y1
+	VXORPS     Y2, Y2, Y2
+	VXORPS     Y3, Y3, Y3
+	VXORPS     Y4, Y4, Y4
+	VXORPS     Y5, Y5, Y5
+	VXORPS     Y6, Y6, Y6
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	IMUL3Q     $0x05, 32(AX), R11
+	MOVQ       64(AX), R12
+	MOVQ       72(AX), R13
+	SUBQ       R13, R12
+	IMULQ      DI, R13
+	ADDQ       R13, DX
+	NEGQ       R13
+	JZ         after_whole_depth_6_by_1
 
 whole_depth_6_by_1:
-	VMOVUPS      (SI), Y7
-	VBROADCASTSS (DI), Y8
+	VMOVUPS      (DX)(R13*1), Y7
+	VBROADCASTSS (CX), Y8
 	VFMADD231PS  Y7, Y8, Y1
-	VBROADCASTSS (DI)(CX*1), Y8
+	VBROADCASTSS (CX)(R9*1), Y8
 	VFMADD231PS  Y7, Y8, Y2
-	VBROADCASTSS (DI)(CX*2), Y8
+	VBROADCASTSS (CX)(R9*2), Y8
 	VFMADD231PS  Y7, Y8, Y3
-	VBROADCASTSS (R8), Y8
+	VBROADCASTSS (CX)(R10*1), Y8
 	VFMADD231PS  Y7, Y8, Y4
-	VBROADCASTSS (R8)(CX*1), Y8
+	VBROADCASTSS (CX)(R9*4), Y8
 	VFMADD231PS  Y7, Y8, Y5
-	VBROADCASTSS (R8)(CX*2), Y8
+	VBROADCASTSS (CX)(R11*1), Y8
 	VFMADD231PS  Y7, Y8, Y6
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R10
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R13
 	JNZ          whole_depth_6_by_1
 
-rest_6_by_1:
-	TESTQ R9, R9
-	JZ    done_6_by_1
+after_whole_depth_6_by_1:
+	IMULQ DI, R12
+	ADDQ  R12, DX
+	NEGQ  R12
+	JZ    after_depth_6_by_1
 
 depth_6_by_1:
-	VMASKMOVPS   (SI), Y0, Y7
-	VBROADCASTSS (DI), Y8
+	VMASKMOVPS   (DX)(R12*1), Y0, Y7
+	VBROADCASTSS (CX), Y8
 	VFMADD231PS  Y7, Y8, Y1
-	VBROADCASTSS (DI)(CX*1), Y8
+	VBROADCASTSS (CX)(R9*1), Y8
 	VFMADD231PS  Y7, Y8, Y2
-	VBROADCASTSS (DI)(CX*2), Y8
+	VBROADCASTSS (CX)(R9*2), Y8
 	VFMADD231PS  Y7, Y8, Y3
-	VBROADCASTSS (R8), Y8
+	VBROADCASTSS (CX)(R10*1), Y8
 	VFMADD231PS  Y7, Y8, Y4
-	VBROADCASTSS (R8)(CX*1), Y8
+	VBROADCASTSS (CX)(R9*4), Y8
 	VFMADD231PS  Y7, Y8, Y5
-	VBROADCASTSS (R8)(CX*2), Y8
+	VBROADCASTSS (CX)(R11*1), Y8
 	VFMADD231PS  Y7, Y8, Y6
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R12
 	JNZ          depth_6_by_1
 
-done_6_by_1:
-	CMPL         124(AX), $0x00
+after_depth_6_by_1:
+	CMPL         140(AX), $0x00
 	JE           parts_6_by_1
-	VBROADCASTSS 160(AX), Y0
+	VBROADCASTSS 176(AX), Y0
 	VMULPS       Y0, Y1, Y1
 	VMULPS       Y0, Y2, Y2
 	VMULPS       Y0, Y3, Y3
@@ -395,11 +435,11 @@ done_6_by_1:
 	VMULPS       Y0, Y5, Y5
 	VMULPS       Y0, Y6, Y6
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_whole_6_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y0
+	VBROADCASTSS 180(AX), Y0
 	VMOVUPS      (CX), Y7
 	VFMADD231PS  Y7, Y0, Y1
 	ADDQ         DX, CX
@@ -432,7 +472,7 @@ fresh_whole_6_by_1:
 	VADDPS  Y0, Y6, Y6
 
 unbiased_whole_6_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_whole_6_by_1
 	VXORPS Y0, Y0, Y0
 	VMAXPS Y1, Y0, Y1
@@ -460,7 +500,7 @@ linear_whole_6_by_1:
 	RET
 
 parts_6_by_1:
-	VBROADCASTSS 160(AX), Y7
+	VBROADCASTSS 176(AX), Y7
 	VMULPS       Y7, Y1, Y1
 	VMULPS       Y7, Y2, Y2
 	VMULPS       Y7, Y3, Y3
@@ -468,11 +508,11 @@ parts_6_by_1:
 	VMULPS       Y7, Y5, Y5
 	VMULPS       Y7, Y6, Y6
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_6_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y7
+	VBROADCASTSS 180(AX), Y7
 	VMASKMOVPS   (CX), Y0, Y8
 	VFMADD231PS  Y8, Y7, Y1
 	ADDQ         DX, CX
@@ -505,7 +545,7 @@ fresh_6_by_1:
 	VADDPS     Y7, Y6, Y6
 
 unbiased_6_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_6_by_1
 	VXORPS Y7, Y7, Y7
 	VMAXPS Y1, Y7, Y1
@@ -533,89 +573,106 @@ linear_6_by_1:
 	RET
 
 fewer_than_6_rows:
-	CMPQ   CX, $0x05
-	JNE    fewer_than_5_rows
-	CMPQ   DX, $0x02
-	JNE    rows_5_fewer_than_2_vectors
-	VXORPS Y1, Y1, Y1
-	VXORPS Y2, Y2, Y2
-	VXORPS Y3, Y3, Y3
-	VXORPS Y4, Y4, Y4
-	VXORPS Y5, Y5, Y5
-	VXORPS Y6, Y6, Y6
-	VXORPS Y7, Y7, Y7
-	VXORPS Y8, Y8, Y8
-	VXORPS Y9, Y9, Y9
-	VXORPS Y10, Y10, Y10
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
-	MOVQ   72(AX), R10
-	SUBQ   R10, R9
-	TESTQ  R10, R10
-	JZ     rest_5_by_2
+	CMPQ       CX, $0x05
+	JNE        fewer_than_5_rows
+	CMPQ       DX, $0x02
+	JNE        rows_5_fewer_than_2_vectors
+	VXORPS     Y1, Y1, Y1
+	VXORPS     Y2, Y2, Y2
+	VXORPS     Y3, Y3, Y3
+	VXORPS     Y4, Y4, Y4
+	VXORPS     Y5, Y5, Y5
+	VXORPS     Y6, Y6, Y6
+	VXORPS     Y7, Y7, Y7
+	VXORPS     Y8, Y8, Y8
+	VXORPS     Y9, Y9, Y9
+	VXORPS     Y10, Y10, Y10
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	MOVQ       64(AX), R11
+	MOVQ       72(AX), R12
+	SUBQ       R12, R11
+	IMULQ      DI, R12
+	ADDQ       R12, DX
+	NEGQ       R12
+	JZ         after_whole_depth_5_by_2
 
 whole_depth_5_by_2:
-	VMOVUPS      (SI), Y11
-	VMOVUPS      32(SI), Y12
-	VBROADCASTSS (DI), Y13
+	VMOVUPS      (DX)(R12*1), Y11
+	VMOVUPS      32(DX)(R12*1), Y12
+	VBROADCASTSS (CX), Y13
 	VFMADD231PS  Y11, Y13, Y1
 	VFMADD231PS  Y12, Y13, Y2
-	VBROADCASTSS (DI)(CX*1), Y13
+	VBROADCASTSS (CX)(R9*1), Y13
 	VFMADD231PS  Y11, Y13, Y3
 	VFMADD231PS  Y12, Y13, Y4
-	VBROADCASTSS (DI)(CX*2), Y13
+	VBROADCASTSS (CX)(R9*2), Y13
 	VFMADD231PS  Y11, Y13, Y5
 	VFMADD231PS  Y12, Y13, Y6
-	VBROADCASTSS (R8), Y13
+	VBROADCASTSS (CX)(R10*1), Y13
 	VFMADD231PS  Y11, Y13, Y7
 	VFMADD231PS  Y12, Y13, Y8
-	VBROADCASTSS (R8)(CX*1), Y13
+	VBROADCASTSS (CX)(R9*4), Y13
 	VFMADD231PS  Y11, Y13, Y9
 	VFMADD231PS  Y12, Y13, Y10
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R10
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R12
 	JNZ          whole_depth_5_by_2
 
-rest_5_by_2:
-	TESTQ R9, R9
-	JZ    done_5_by_2
+after_whole_depth_5_by_2:
+	IMULQ DI, R11
+	ADDQ  R11, DX
+	NEGQ  R11
+	JZ    after_depth_5_by_2
 
 depth_5_by_2:
-	VMOVUPS      (SI), Y11
-	VMASKMOVPS   32(SI), Y0, Y12
-	VBROADCASTSS (DI), Y13
+	VMOVUPS      (DX)(R11*1), Y11
+	VMASKMOVPS   32(DX)(R11*1), Y0, Y12
+	VBROADCASTSS (CX), Y13
 	VFMADD231PS  Y11, Y13, Y1
 	VFMADD231PS  Y12, Y13, Y2
-	VBROADCASTSS (DI)(CX*1), Y13
+	VBROADCASTSS (CX)(R9*1), Y13
 	VFMADD231PS  Y11, Y13, Y3
 	VFMADD231PS  Y12, Y13, Y4
-	VBROADCASTSS (DI)(CX*2), Y13
+	VBROADCASTSS (CX)(R9*2), Y13
 	VFMADD231PS  Y11, Y13, Y5
 	VFMADD231PS  Y12, Y13, Y6
-	VBROADCASTSS (R8), Y13
+	VBROADCASTSS (CX)(R10*1), Y13
 	VFMADD231PS  Y11, Y13, Y7
 	VFMADD231PS  Y12, Y13, Y8
-	VBROADCASTSS (R8)(CX*1), Y13
+	VBROADCASTSS (CX)(R9*4), Y13
 	VFMADD231PS  Y11, Y13, Y9
 	VFMADD231PS  Y12, Y13, Y10
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R11
 	JNZ          depth_5_by_2
 
-done_5_by_2:
-	CMPL         124(AX), $0x00
+after_depth_5_by_2:
+	CMPL         140(AX), $0x00
 	JE           parts_5_by_2
-	VBROADCASTSS 160(AX), Y0
+	VBROADCASTSS 176(AX), Y0
 	VMULPS       Y0, Y1, Y1
 	VMULPS       Y0, Y2, Y2
 	VMULPS       Y0, Y3, Y3
@@ -627,11 +684,11 @@ done_5_by_2:
 	VMULPS       Y0, Y9, Y9
 	VMULPS       Y0, Y10, Y10
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_whole_5_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y0
+	VBROADCASTSS 180(AX), Y0
 	VMOVUPS      (CX), Y11
 	VFMADD231PS  Y11, Y0, Y1
 	VMOVUPS      32(CX), Y11
@@ -676,7 +733,7 @@ fresh_whole_5_by_2:
 	VADDPS  Y0, Y10, Y10
 
 unbiased_whole_5_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_whole_5_by_2
 	VXORPS Y0, Y0, Y0
 	VMAXPS Y1, Y0, Y1
@@ -711,7 +768,7 @@ linear_whole_5_by_2:
 	RET
 
 parts_5_by_2:
-	VBROADCASTSS 160(AX), Y11
+	VBROADCASTSS 176(AX), Y11
 	VMULPS       Y11, Y1, Y1
 	VMULPS       Y11, Y2, Y2
 	VMULPS       Y11, Y3, Y3
@@ -723,11 +780,11 @@ parts_5_by_2:
 	VMULPS       Y11, Y9, Y9
 	VMULPS       Y11, Y10, Y10
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_5_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y11
+	VBROADCASTSS 180(AX), Y11
 	VMOVUPS      (CX), Y12
 	VFMADD231PS  Y12, Y11, Y1
 	VMASKMOVPS   32(CX), Y0, Y12
@@ -772,7 +829,7 @@ fresh_5_by_2:
 	VADDPS     Y11, Y10, Y10
 
 unbiased_5_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_5_by_2
 	VXORPS Y11, Y11, Y11
 	VMAXPS Y1, Y11, Y1
@@ -807,79 +864,96 @@ linear_5_by_2:
 	RET
 
 rows_5_fewer_than_2_vectors:
-	VXORPS Y1, Y1, Y1
-	VXORPS Y2, Y2, Y2
-	VXORPS Y3, Y3, Y3
-	VXORPS Y4, Y4, Y4
-	VXORPS Y5, Y5, Y5
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
-	MOVQ   72(AX), R10
-	SUBQ   R10, R9
-	TESTQ  R10, R10
-	JZ     rest_5_by_1
+	VXORPS     Y1, Y1, Y1
+	VXORPS     Y2, Y2, Y2
+	VXORPS     Y3, Y3, Y3
+	VXORPS     Y4, Y4, Y4
+	VXORPS     Y5, Y5, Y5
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	MOVQ       64(AX), R11
+	MOVQ       72(AX), R12
+	SUBQ       R12, R11
+	IMULQ      DI, R12
+	ADDQ       R12, DX
+	NEGQ       R12
+	JZ         after_whole_depth_5_by_1
 
 whole_depth_5_by_1:
-	VMOVUPS      (SI), Y6
-	VBROADCASTSS (DI), Y7
+	VMOVUPS      (DX)(R12*1), Y6
+	VBROADCASTSS (CX), Y7
 	VFMADD231PS  Y6, Y7, Y1
-	VBROADCASTSS (DI)(CX*1), Y7
+	VBROADCASTSS (CX)(R9*1), Y7
 	VFMADD231PS  Y6, Y7, Y2
-	VBROADCASTSS (DI)(CX*2), Y7
+	VBROADCASTSS (CX)(R9*2), Y7
 	VFMADD231PS  Y6, Y7, Y3
-	VBROADCASTSS (R8), Y7
+	VBROADCASTSS (CX)(R10*1), Y7
 	VFMADD231PS  Y6, Y7, Y4
-	VBROADCASTSS (R8)(CX*1), Y7
+	VBROADCASTSS (CX)(R9*4), Y7
 	VFMADD231PS  Y6, Y7, Y5
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R10
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R12
 	JNZ          whole_depth_5_by_1
 
-rest_5_by_1:
-	TESTQ R9, R9
-	JZ    done_5_by_1
+after_whole_depth_5_by_1:
+	IMULQ DI, R11
+	ADDQ  R11, DX
+	NEGQ  R11
+	JZ    after_depth_5_by_1
 
 depth_5_by_1:
-	VMASKMOVPS   (SI), Y0, Y6
-	VBROADCASTSS (DI), Y7
+	VMASKMOVPS   (DX)(R11*1), Y0, Y6
+	VBROADCASTSS (CX), Y7
 	VFMADD231PS  Y6, Y7, Y1
-	VBROADCASTSS (DI)(CX*1), Y7
+	VBROADCASTSS (CX)(R9*1), Y7
 	VFMADD231PS  Y6, Y7, Y2
-	VBROADCASTSS (DI)(CX*2), Y7
+	VBROADCASTSS (CX)(R9*2), Y7
 	VFMADD231PS  Y6, Y7, Y3
-	VBROADCASTSS (R8), Y7
+	VBROADCASTSS (CX)(R10*1), Y7
 	VFMADD231PS  Y6, Y7, Y4
-	VBROADCASTSS (R8)(CX*1), Y7
+	VBROADCASTSS (CX)(R9*4), Y7
 	VFMADD231PS  Y6, Y7, Y5
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R11
 	JNZ          depth_5_by_1
 
-done_5_by_1:
-	CMPL         124(AX), $0x00
+after_depth_5_by_1:
+	CMPL         140(AX), $0x00
 	JE           parts_5_by_1
-	VBROADCASTSS 160(AX), Y0
+	VBROADCASTSS 176(AX), Y0
 	VMULPS       Y0, Y1, Y1
 	VMULPS       Y0, Y2, Y2
 	VMULPS       Y0, Y3, Y3
 	VMULPS       Y0, Y4, Y4
 	VMULPS       Y0, Y5, Y5
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_whole_5_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y0
+	VBROADCASTSS 180(AX), Y0
 	VMOVUPS      (CX), Y6
 	VFMADD231PS  Y6, Y0, Y1
 	ADDQ         DX, CX
@@ -908,7 +982,7 @@ fresh_whole_5_by_1:
 	VADDPS  Y0, Y5, Y5
 
 unbiased_whole_5_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_whole_5_by_1
 	VXORPS Y0, Y0, Y0
 	VMAXPS Y1, Y0, Y1
@@ -933,18 +1007,18 @@ linear_whole_5_by_1:
 	RET
 
 parts_5_by_1:
-	VBROADCASTSS 160(AX), Y6
+	VBROADCASTSS 176(AX), Y6
 	VMULPS       Y6, Y1, Y1
 	VMULPS       Y6, Y2, Y2
 	VMULPS       Y6, Y3, Y3
 	VMULPS       Y6, Y4, Y4
 	VMULPS       Y6, Y5, Y5
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_5_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y6
+	VBROADCASTSS 180(AX), Y6
 	VMASKMOVPS   (CX), Y0, Y7
 	VFMADD231PS  Y7, Y6, Y1
 	ADDQ         DX, CX
@@ -973,7 +1047,7 @@ fresh_5_by_1:
 	VADDPS     Y6, Y5, Y5
 
 unbiased_5_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_5_by_1
 	VXORPS Y6, Y6, Y6
 	VMAXPS Y1, Y6, Y1
@@ -998,81 +1072,96 @@ linear_5_by_1:
 	RET
 
 fewer_than_5_rows:
-	CMPQ   CX, $0x04
-	JNE    fewer_than_4_rows
-	CMPQ   DX, $0x02
-	JNE    rows_4_fewer_than_2_vectors
-	VXORPS Y1, Y1, Y1
-	VXORPS Y2, Y2, Y2
-	VXORPS Y3, Y3, Y3
-	VXORPS Y4, Y4, Y4
-	VXORPS Y5, Y5, Y5
-	VXORPS Y6, Y6, Y6
-	VXORPS Y7, Y7, Y7
-	VXORPS Y8, Y8, Y8
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
-	MOVQ   72(AX), R10
-	SUBQ   R10, R9
-	TESTQ  R10, R10
-	JZ     rest_4_by_2
+	CMPQ       CX, $0x04
+	JNE        fewer_than_4_rows
+	CMPQ       DX, $0x02
+	JNE        rows_4_fewer_than_2_vectors
+	VXORPS     Y1, Y1, Y1
+	VXORPS     Y2, Y2, Y2
+	VXORPS     Y3, Y3, Y3
+	VXORPS     Y4, Y4, Y4
+	VXORPS     Y5, Y5, Y5
+	VXORPS     Y6, Y6, Y6
+	VXORPS     Y7, Y7, Y7
+	VXORPS     Y8, Y8, Y8
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	MOVQ       64(AX), R11
+	MOVQ       72(AX), R12
+	SUBQ       R12, R11
+	IMULQ      DI, R12
+	ADDQ       R12, DX
+	NEGQ       R12
+	JZ         after_whole_depth_4_by_2
 
 whole_depth_4_by_2:
-	VMOVUPS      (SI), Y9
-	VMOVUPS      32(SI), Y10
-	VBROADCASTSS (DI), Y11
+	VMOVUPS      (DX)(R12*1), Y9
+	VMOVUPS      32(DX)(R12*1), Y10
+	VBROADCASTSS (CX), Y11
 	VFMADD231PS  Y9, Y11, Y1
 	VFMADD231PS  Y10, Y11, Y2
-	VBROADCASTSS (DI)(CX*1), Y11
+	VBROADCASTSS (CX)(R9*1), Y11
 	VFMADD231PS  Y9, Y11, Y3
 	VFMADD231PS  Y10, Y11, Y4
-	VBROADCASTSS (DI)(CX*2), Y11
+	VBROADCASTSS (CX)(R9*2), Y11
 	VFMADD231PS  Y9, Y11, Y5
 	VFMADD231PS  Y10, Y11, Y6
-	VBROADCASTSS (R8), Y11
+	VBROADCASTSS (CX)(R10*1), Y11
 	VFMADD231PS  Y9, Y11, Y7
 	VFMADD231PS  Y10, Y11, Y8
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R10
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R12
 	JNZ          whole_depth_4_by_2
 
-rest_4_by_2:
-	TESTQ R9, R9
-	JZ    done_4_by_2
+after_whole_depth_4_by_2:
+	IMULQ DI, R11
+	ADDQ  R11, DX
+	NEGQ  R11
+	JZ    after_depth_4_by_2
 
 depth_4_by_2:
-	VMOVUPS      (SI), Y9
-	VMASKMOVPS   32(SI), Y0, Y10
-	VBROADCASTSS (DI), Y11
+	VMOVUPS      (DX)(R11*1), Y9
+	VMASKMOVPS   32(DX)(R11*1), Y0, Y10
+	VBROADCASTSS (CX), Y11
 	VFMADD231PS  Y9, Y11, Y1
 	VFMADD231PS  Y10, Y11, Y2
-	VBROADCASTSS (DI)(CX*1), Y11
+	VBROADCASTSS (CX)(R9*1), Y11
 	VFMADD231PS  Y9, Y11, Y3
 	VFMADD231PS  Y10, Y11, Y4
-	VBROADCASTSS (DI)(CX*2), Y11
+	VBROADCASTSS (CX)(R9*2), Y11
 	VFMADD231PS  Y9, Y11, Y5
 	VFMADD231PS  Y10, Y11, Y6
-	VBROADCASTSS (R8), Y11
+	VBROADCASTSS (CX)(R10*1), Y11
 	VFMADD231PS  Y9, Y11, Y7
 	VFMADD231PS  Y10, Y11, Y8
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R11
 	JNZ          depth_4_by_2
 
-done_4_by_2:
-	CMPL         124(AX), $0x00
+after_depth_4_by_2:
+	CMPL         140(AX), $0x00
 	JE           parts_4_by_2
-	VBROADCASTSS 160(AX), Y0
+	VBROADCASTSS 176(AX), Y0
 	VMULPS       Y0, Y1, Y1
 	VMULPS       Y0, Y2, Y2
 	VMULPS       Y0, Y3, Y3
@@ -1082,11 +1171,11 @@ done_4_by_2:
 	VMULPS       Y0, Y7, Y7
 	VMULPS       Y0, Y8, Y8
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_whole_4_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y0
+	VBROADCASTSS 180(AX), Y0
 	VMOVUPS      (CX), Y9
 	VFMADD231PS  Y9, Y0, Y1
 	VMOVUPS      32(CX), Y9
@@ -1124,7 +1213,7 @@ fresh_whole_4_by_2:
 	VADDPS  Y0, Y8, Y8
 
 unbiased_whole_4_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_whole_4_by_2
 	VXORPS Y0, Y0, Y0
 	VMAXPS Y1, Y0, Y1
@@ -1154,7 +1243,7 @@ linear_whole_4_by_2:
 	RET
 
 parts_4_by_2:
-	VBROADCASTSS 160(AX), Y9
+	VBROADCASTSS 176(AX), Y9
 	VMULPS       Y9, Y1, Y1
 	VMULPS       Y9, Y2, Y2
 	VMULPS       Y9, Y3, Y3
@@ -1164,11 +1253,11 @@ parts_4_by_2:
 	VMULPS       Y9, Y7, Y7
 	VMULPS       Y9, Y8, Y8
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_4_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y9
+	VBROADCASTSS 180(AX), Y9
 	VMOVUPS      (CX), Y10
 	VFMADD231PS  Y10, Y9, Y1
 	VMASKMOVPS   32(CX), Y0, Y10
@@ -1206,7 +1295,7 @@ fresh_4_by_2:
 	VADDPS     Y9, Y8, Y8
 
 unbiased_4_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_4_by_2
 	VXORPS Y9, Y9, Y9
 	VMAXPS Y1, Y9, Y1
@@ -1236,73 +1325,88 @@ linear_4_by_2:
 	RET
 
 rows_4_fewer_than_2_vectors:
-	VXORPS Y1, Y1, Y1
-	VXORPS Y2, Y2, Y2
-	VXORPS Y3, Y3, Y3
-	VXORPS Y4, Y4, Y4
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
-	MOVQ   72(AX), R10
-	SUBQ   R10, R9
-	TESTQ  R10, R10
-	JZ     rest_4_by_1
+	VXORPS     Y1, Y1, Y1
+	VXORPS     Y2, Y2, Y2
+	VXORPS     Y3, Y3, Y3
+	VXORPS     Y4, Y4, Y4
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	MOVQ       64(AX), R11
+	MOVQ       72(AX), R12
+	SUBQ       R12, R11
+	IMULQ      DI, R12
+	ADDQ       R12, DX
+	NEGQ       R12
+	JZ         after_whole_depth_4_by_1
 
 whole_depth_4_by_1:
-	VMOVUPS      (SI), Y5
-	VBROADCASTSS (DI), Y6
+	VMOVUPS      (DX)(R12*1), Y5
+	VBROADCASTSS (CX), Y6
 	VFMADD231PS  Y5, Y6, Y1
-	VBROADCASTSS (DI)(CX*1), Y6
+	VBROADCASTSS (CX)(R9*1), Y6
 	VFMADD231PS  Y5, Y6, Y2
-	VBROADCASTSS (DI)(CX*2), Y6
+	VBROADCASTSS (CX)(R9*2), Y6
 	VFMADD231PS  Y5, Y6, Y3
-	VBROADCASTSS (R8), Y6
+	VBROADCASTSS (CX)(R10*1), Y6
 	VFMADD231PS  Y5, Y6, Y4
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R10
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R12
 	JNZ          whole_depth_4_by_1
 
-rest_4_by_1:
-	TESTQ R9, R9
-	JZ    done_4_by_1
+after_whole_depth_4_by_1:
+	IMULQ DI, R11
+	ADDQ  R11, DX
+	NEGQ  R11
+	JZ    after_depth_4_by_1
 
 depth_4_by_1:
-	VMASKMOVPS   (SI), Y0, Y5
-	VBROADCASTSS (DI), Y6
+	VMASKMOVPS   (DX)(R11*1), Y0, Y5
+	VBROADCASTSS (CX), Y6
 	VFMADD231PS  Y5, Y6, Y1
-	VBROADCASTSS (DI)(CX*1), Y6
+	VBROADCASTSS (CX)(R9*1), Y6
 	VFMADD231PS  Y5, Y6, Y2
-	VBROADCASTSS (DI)(CX*2), Y6
+	VBROADCASTSS (CX)(R9*2), Y6
 	VFMADD231PS  Y5, Y6, Y3
-	VBROADCASTSS (R8), Y6
+	VBROADCASTSS (CX)(R10*1), Y6
 	VFMADD231PS  Y5, Y6, Y4
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R11
 	JNZ          depth_4_by_1
 
-done_4_by_1:
-	CMPL         124(AX), $0x00
+after_depth_4_by_1:
+	CMPL         140(AX), $0x00
 	JE           parts_4_by_1
-	VBROADCASTSS 160(AX), Y0
+	VBROADCASTSS 176(AX), Y0
 	VMULPS       Y0, Y1, Y1
 	VMULPS       Y0, Y2, Y2
 	VMULPS       Y0, Y3, Y3
 	VMULPS       Y0, Y4, Y4
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_whole_4_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y0
+	VBROADCASTSS 180(AX), Y0
 	VMOVUPS      (CX), Y5
 	VFMADD231PS  Y5, Y0, Y1
 	ADDQ         DX, CX
@@ -1327,7 +1431,7 @@ fresh_whole_4_by_1:
 	VADDPS  Y0, Y4, Y4
 
 unbiased_whole_4_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_whole_4_by_1
 	VXORPS Y0, Y0, Y0
 	VMAXPS Y1, Y0, Y1
@@ -1349,17 +1453,17 @@ linear_whole_4_by_1:
 	RET
 
 parts_4_by_1:
-	VBROADCASTSS 160(AX), Y5
+	VBROADCASTSS 176(AX), Y5
 	VMULPS       Y5, Y1, Y1
 	VMULPS       Y5, Y2, Y2
 	VMULPS       Y5, Y3, Y3
 	VMULPS       Y5, Y4, Y4
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_4_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y5
+	VBROADCASTSS 180(AX), Y5
 	VMASKMOVPS   (CX), Y0, Y6
 	VFMADD231PS  Y6, Y5, Y1
 	ADDQ         DX, CX
@@ -1384,7 +1488,7 @@ fresh_4_by_1:
 	VADDPS     Y5, Y4, Y4
 
 unbiased_4_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_4_by_1
 	VXORPS Y5, Y5, Y5
 	VMAXPS Y1, Y5, Y1
@@ -1406,69 +1510,85 @@ linear_4_by_1:
 	RET
 
 fewer_than_4_rows:
-	CMPQ   CX, $0x03
-	JNE    fewer_than_3_rows
-	CMPQ   DX, $0x02
-	JNE    rows_3_fewer_than_2_vectors
-	VXORPS Y1, Y1, Y1
-	VXORPS Y2, Y2, Y2
-	VXORPS Y3, Y3, Y3
-	VXORPS Y4, Y4, Y4
-	VXORPS Y5, Y5, Y5
-	VXORPS Y6, Y6, Y6
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	MOVQ   64(AX), R8
-	MOVQ   72(AX), R9
-	SUBQ   R9, R8
-	TESTQ  R9, R9
-	JZ     rest_3_by_2
+	CMPQ       CX, $0x03
+	JNE        fewer_than_3_rows
+	CMPQ       DX, $0x02
+	JNE        rows_3_fewer_than_2_vectors
+	VXORPS     Y1, Y1, Y1
+	VXORPS     Y2, Y2, Y2
+	VXORPS     Y3, Y3, Y3
+	VXORPS     Y4, Y4, Y4
+	VXORPS     Y5, Y5, Y5
+	VXORPS     Y6, Y6, Y6
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	MOVQ       64(AX), R10
+	MOVQ       72(AX), R11
+	SUBQ       R11, R10
+	IMULQ      DI, R11
+	ADDQ       R11, DX
+	NEGQ       R11
+	JZ         after_whole_depth_3_by_2
 
 whole_depth_3_by_2:
-	VMOVUPS      (SI), Y7
-	VMOVUPS      32(SI), Y8
-	VBROADCASTSS (DI), Y9
+	VMOVUPS      (DX)(R11*1), Y7
+	VMOVUPS      32(DX)(R11*1), Y8
+	VBROADCASTSS (CX), Y9
 	VFMADD231PS  Y7, Y9, Y1
 	VFMADD231PS  Y8, Y9, Y2
-	VBROADCASTSS (DI)(CX*1), Y9
+	VBROADCASTSS (CX)(R9*1), Y9
 	VFMADD231PS  Y7, Y9, Y3
 	VFMADD231PS  Y8, Y9, Y4
-	VBROADCASTSS (DI)(CX*2), Y9
+	VBROADCASTSS (CX)(R9*2), Y9
 	VFMADD231PS  Y7, Y9, Y5
 	VFMADD231PS  Y8, Y9, Y6
-	ADDQ         DX, DI
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R11
 	JNZ          whole_depth_3_by_2
 
-rest_3_by_2:
-	TESTQ R8, R8
-	JZ    done_3_by_2
+after_whole_depth_3_by_2:
+	IMULQ DI, R10
+	ADDQ  R10, DX
+	NEGQ  R10
+	JZ    after_depth_3_by_2
 
 depth_3_by_2:
-	VMOVUPS      (SI), Y7
-	VMASKMOVPS   32(SI), Y0, Y8
-	VBROADCASTSS (DI), Y9
+	VMOVUPS      (DX)(R10*1), Y7
+	VMASKMOVPS   32(DX)(R10*1), Y0, Y8
+	VBROADCASTSS (CX), Y9
 	VFMADD231PS  Y7, Y9, Y1
 	VFMADD231PS  Y8, Y9, Y2
-	VBROADCASTSS (DI)(CX*1), Y9
+	VBROADCASTSS (CX)(R9*1), Y9
 	VFMADD231PS  Y7, Y9, Y3
 	VFMADD231PS  Y8, Y9, Y4
-	VBROADCASTSS (DI)(CX*2), Y9
+	VBROADCASTSS (CX)(R9*2), Y9
 	VFMADD231PS  Y7, Y9, Y5
 	VFMADD231PS  Y8, Y9, Y6
-	ADDQ         DX, DI
-	ADDQ         BX, SI
-	DECQ         R8
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R10
 	JNZ          depth_3_by_2
 
-done_3_by_2:
-	CMPL         124(AX), $0x00
+after_depth_3_by_2:
+	CMPL         140(AX), $0x00
 	JE           parts_3_by_2
-	VBROADCASTSS 160(AX), Y0
+	VBROADCASTSS 176(AX), Y0
 	VMULPS       Y0, Y1, Y1
 	VMULPS       Y0, Y2, Y2
 	VMULPS       Y0, Y3, Y3
@@ -1476,11 +1596,11 @@ done_3_by_2:
 	VMULPS       Y0, Y5, Y5
 	VMULPS       Y0, Y6, Y6
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_whole_3_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y0
+	VBROADCASTSS 180(AX), Y0
 	VMOVUPS      (CX), Y7
 	VFMADD231PS  Y7, Y0, Y1
 	VMOVUPS      32(CX), Y7
@@ -1511,7 +1631,7 @@ fresh_whole_3_by_2:
 	VADDPS  Y0, Y6, Y6
 
 unbiased_whole_3_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_whole_3_by_2
 	VXORPS Y0, Y0, Y0
 	VMAXPS Y1, Y0, Y1
@@ -1536,7 +1656,7 @@ linear_whole_3_by_2:
 	RET
 
 parts_3_by_2:
-	VBROADCASTSS 160(AX), Y7
+	VBROADCASTSS 176(AX), Y7
 	VMULPS       Y7, Y1, Y1
 	VMULPS       Y7, Y2, Y2
 	VMULPS       Y7, Y3, Y3
@@ -1544,11 +1664,11 @@ parts_3_by_2:
 	VMULPS       Y7, Y5, Y5
 	VMULPS       Y7, Y6, Y6
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_3_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y7
+	VBROADCASTSS 180(AX), Y7
 	VMOVUPS      (CX), Y8
 	VFMADD231PS  Y8, Y7, Y1
 	VMASKMOVPS   32(CX), Y0, Y8
@@ -1579,7 +1699,7 @@ fresh_3_by_2:
 	VADDPS     Y7, Y6, Y6
 
 unbiased_3_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_3_by_2
 	VXORPS Y7, Y7, Y7
 	VMAXPS Y1, Y7, Y1
@@ -1604,63 +1724,79 @@ linear_3_by_2:
 	RET
 
 rows_3_fewer_than_2_vectors:
-	VXORPS Y1, Y1, Y1
-	VXORPS Y2, Y2, Y2
-	VXORPS Y3, Y3, Y3
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	MOVQ   64(AX), R8
-	MOVQ   72(AX), R9
-	SUBQ   R9, R8
-	TESTQ  R9, R9
-	JZ     rest_3_by_1
+	VXORPS     Y1, Y1, Y1
+	VXORPS     Y2, Y2, Y2
+	VXORPS     Y3, Y3, Y3
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	MOVQ       64(AX), R10
+	MOVQ       72(AX), R11
+	SUBQ       R11, R10
+	IMULQ      DI, R11
+	ADDQ       R11, DX
+	NEGQ       R11
+	JZ         after_whole_depth_3_by_1
 
 whole_depth_3_by_1:
-	VMOVUPS      (SI), Y4
-	VBROADCASTSS (DI), Y5
+	VMOVUPS      (DX)(R11*1), Y4
+	VBROADCASTSS (CX), Y5
 	VFMADD231PS  Y4, Y5, Y1
-	VBROADCASTSS (DI)(CX*1), Y5
+	VBROADCASTSS (CX)(R9*1), Y5
 	VFMADD231PS  Y4, Y5, Y2
-	VBROADCASTSS (DI)(CX*2), Y5
+	VBROADCASTSS (CX)(R9*2), Y5
 	VFMADD231PS  Y4, Y5, Y3
-	ADDQ         DX, DI
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R11
 	JNZ          whole_depth_3_by_1
 
-rest_3_by_1:
-	TESTQ R8, R8
-	JZ    done_3_by_1
+after_whole_depth_3_by_1:
+	IMULQ DI, R10
+	ADDQ  R10, DX
+	NEGQ  R10
+	JZ    after_depth_3_by_1
 
 depth_3_by_1:
-	VMASKMOVPS   (SI), Y0, Y4
-	VBROADCASTSS (DI), Y5
+	VMASKMOVPS   (DX)(R10*1), Y0, Y4
+	VBROADCASTSS (CX), Y5
 	VFMADD231PS  Y4, Y5, Y1
-	VBROADCASTSS (DI)(CX*1), Y5
+	VBROADCASTSS (CX)(R9*1), Y5
 	VFMADD231PS  Y4, Y5, Y2
-	VBROADCASTSS (DI)(CX*2), Y5
+	VBROADCASTSS (CX)(R9*2), Y5
 	VFMADD231PS  Y4, Y5, Y3
-	ADDQ         DX, DI
-	ADDQ         BX, SI
-	DECQ         R8
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R10
 	JNZ          depth_3_by_1
 
-done_3_by_1:
-	CMPL         124(AX), $0x00
+after_depth_3_by_1:
+	CMPL         140(AX), $0x00
 	JE           parts_3_by_1
-	VBROADCASTSS 160(AX), Y0
+	VBROADCASTSS 176(AX), Y0
 	VMULPS       Y0, Y1, Y1
 	VMULPS       Y0, Y2, Y2
 	VMULPS       Y0, Y3, Y3
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_whole_3_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y0
+	VBROADCASTSS 180(AX), Y0
 	VMOVUPS      (CX), Y4
 	VFMADD231PS  Y4, Y0, Y1
 	ADDQ         DX, CX
@@ -1681,7 +1817,7 @@ fresh_whole_3_by_1:
 	VADDPS  Y0, Y3, Y3
 
 unbiased_whole_3_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_whole_3_by_1
 	VXORPS Y0, Y0, Y0
 	VMAXPS Y1, Y0, Y1
@@ -1700,16 +1836,16 @@ linear_whole_3_by_1:
 	RET
 
 parts_3_by_1:
-	VBROADCASTSS 160(AX), Y4
+	VBROADCASTSS 176(AX), Y4
 	VMULPS       Y4, Y1, Y1
 	VMULPS       Y4, Y2, Y2
 	VMULPS       Y4, Y3, Y3
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_3_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y4
+	VBROADCASTSS 180(AX), Y4
 	VMASKMOVPS   (CX), Y0, Y5
 	VFMADD231PS  Y5, Y4, Y1
 	ADDQ         DX, CX
@@ -1730,7 +1866,7 @@ fresh_3_by_1:
 	VADDPS     Y4, Y3, Y3
 
 unbiased_3_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_3_by_1
 	VXORPS Y4, Y4, Y4
 	VMAXPS Y1, Y4, Y1
@@ -1749,71 +1885,85 @@ linear_3_by_1:
 	RET
 
 fewer_than_3_rows:
-	CMPQ   CX, $0x02
-	JNE    fewer_than_2_rows
-	CMPQ   DX, $0x02
-	JNE    rows_2_fewer_than_2_vectors
-	VXORPS Y1, Y1, Y1
-	VXORPS Y2, Y2, Y2
-	VXORPS Y3, Y3, Y3
-	VXORPS Y4, Y4, Y4
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	MOVQ   64(AX), R8
-	MOVQ   72(AX), R9
-	SUBQ   R9, R8
-	TESTQ  R9, R9
-	JZ     rest_2_by_2
+	CMPQ       CX, $0x02
+	JNE        fewer_than_2_rows
+	CMPQ       DX, $0x02
+	JNE        rows_2_fewer_than_2_vectors
+	VXORPS     Y1, Y1, Y1
+	VXORPS     Y2, Y2, Y2
+	VXORPS     Y3, Y3, Y3
+	VXORPS     Y4, Y4, Y4
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	MOVQ       64(AX), R10
+	MOVQ       72(AX), R11
+	SUBQ       R11, R10
+	IMULQ      DI, R11
+	ADDQ       R11, DX
+	NEGQ       R11
+	JZ         after_whole_depth_2_by_2
 
 whole_depth_2_by_2:
-	VMOVUPS      (SI), Y5
-	VMOVUPS      32(SI), Y6
-	VBROADCASTSS (DI), Y7
+	VMOVUPS      (DX)(R11*1), Y5
+	VMOVUPS      32(DX)(R11*1), Y6
+	VBROADCASTSS (CX), Y7
 	VFMADD231PS  Y5, Y7, Y1
 	VFMADD231PS  Y6, Y7, Y2
-	VBROADCASTSS (DI)(CX*1), Y7
+	VBROADCASTSS (CX)(R9*1), Y7
 	VFMADD231PS  Y5, Y7, Y3
 	VFMADD231PS  Y6, Y7, Y4
-	ADDQ         DX, DI
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R11
 	JNZ          whole_depth_2_by_2
 
-rest_2_by_2:
-	TESTQ R8, R8
-	JZ    done_2_by_2
+after_whole_depth_2_by_2:
+	IMULQ DI, R10
+	ADDQ  R10, DX
+	NEGQ  R10
+	JZ    after_depth_2_by_2
 
 depth_2_by_2:
-	VMOVUPS      (SI), Y5
-	VMASKMOVPS   32(SI), Y0, Y6
-	VBROADCASTSS (DI), Y7
+	VMOVUPS      (DX)(R10*1), Y5
+	VMASKMOVPS   32(DX)(R10*1), Y0, Y6
+	VBROADCASTSS (CX), Y7
 	VFMADD231PS  Y5, Y7, Y1
 	VFMADD231PS  Y6, Y7, Y2
-	VBROADCASTSS (DI)(CX*1), Y7
+	VBROADCASTSS (CX)(R9*1), Y7
 	VFMADD231PS  Y5, Y7, Y3
 	VFMADD231PS  Y6, Y7, Y4
-	ADDQ         DX, DI
-	ADDQ         BX, SI
-	DECQ         R8
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R10
 	JNZ          depth_2_by_2
 
-done_2_by_2:
-	CMPL         124(AX), $0x00
+after_depth_2_by_2:
+	CMPL         140(AX), $0x00
 	JE           parts_2_by_2
-	VBROADCASTSS 160(AX), Y0
+	VBROADCASTSS 176(AX), Y0
 	VMULPS       Y0, Y1, Y1
 	VMULPS       Y0, Y2, Y2
 	VMULPS       Y0, Y3, Y3
 	VMULPS       Y0, Y4, Y4
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_whole_2_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y0
+	VBROADCASTSS 180(AX), Y0
 	VMOVUPS      (CX), Y5
 	VFMADD231PS  Y5, Y0, Y1
 	VMOVUPS      32(CX), Y5
@@ -1837,7 +1987,7 @@ fresh_whole_2_by_2:
 	VADDPS  Y0, Y4, Y4
 
 unbiased_whole_2_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_whole_2_by_2
 	VXORPS Y0, Y0, Y0
 	VMAXPS Y1, Y0, Y1
@@ -1857,17 +2007,17 @@ linear_whole_2_by_2:
 	RET
 
 parts_2_by_2:
-	VBROADCASTSS 160(AX), Y5
+	VBROADCASTSS 176(AX), Y5
 	VMULPS       Y5, Y1, Y1
 	VMULPS       Y5, Y2, Y2
 	VMULPS       Y5, Y3, Y3
 	VMULPS       Y5, Y4, Y4
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_2_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y5
+	VBROADCASTSS 180(AX), Y5
 	VMOVUPS      (CX), Y6
 	VFMADD231PS  Y6, Y5, Y1
 	VMASKMOVPS   32(CX), Y0, Y6
@@ -1891,7 +2041,7 @@ fresh_2_by_2:
 	VADDPS     Y5, Y4, Y4
 
 unbiased_2_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_2_by_2
 	VXORPS Y5, Y5, Y5
 	VMAXPS Y1, Y5, Y1
@@ -1911,57 +2061,71 @@ linear_2_by_2:
 	RET
 
 rows_2_fewer_than_2_vectors:
-	VXORPS Y1, Y1, Y1
-	VXORPS Y2, Y2, Y2
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	MOVQ   64(AX), R8
-	MOVQ   72(AX), R9
-	SUBQ   R9, R8
-	TESTQ  R9, R9
-	JZ     rest_2_by_1
+	VXORPS     Y1, Y1, Y1
+	VXORPS     Y2, Y2, Y2
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	MOVQ       64(AX), R10
+	MOVQ       72(AX), R11
+	SUBQ       R11, R10
+	IMULQ      DI, R11
+	ADDQ       R11, DX
+	NEGQ       R11
+	JZ         after_whole_depth_2_by_1
 
 whole_depth_2_by_1:
-	VMOVUPS      (SI), Y3
-	VBROADCASTSS (DI), Y4
+	VMOVUPS      (DX)(R11*1), Y3
+	VBROADCASTSS (CX), Y4
 	VFMADD231PS  Y3, Y4, Y1
-	VBROADCASTSS (DI)(CX*1), Y4
+	VBROADCASTSS (CX)(R9*1), Y4
 	VFMADD231PS  Y3, Y4, Y2
-	ADDQ         DX, DI
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R11
 	JNZ          whole_depth_2_by_1
 
-rest_2_by_1:
-	TESTQ R8, R8
-	JZ    done_2_by_1
+after_whole_depth_2_by_1:
+	IMULQ DI, R10
+	ADDQ  R10, DX
+	NEGQ  R10
+	JZ    after_depth_2_by_1
 
 depth_2_by_1:
-	VMASKMOVPS   (SI), Y0, Y3
-	VBROADCASTSS (DI), Y4
+	VMASKMOVPS   (DX)(R10*1), Y0, Y3
+	VBROADCASTSS (CX), Y4
 	VFMADD231PS  Y3, Y4, Y1
-	VBROADCASTSS (DI)(CX*1), Y4
+	VBROADCASTSS (CX)(R9*1), Y4
 	VFMADD231PS  Y3, Y4, Y2
-	ADDQ         DX, DI
-	ADDQ         BX, SI
-	DECQ         R8
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R10
 	JNZ          depth_2_by_1
 
-done_2_by_1:
-	CMPL         124(AX), $0x00
+after_depth_2_by_1:
+	CMPL         140(AX), $0x00
 	JE           parts_2_by_1
-	VBROADCASTSS 160(AX), Y0
+	VBROADCASTSS 176(AX), Y0
 	VMULPS       Y0, Y1, Y1
 	VMULPS       Y0, Y2, Y2
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_whole_2_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y0
+	VBROADCASTSS 180(AX), Y0
 	VMOVUPS      (CX), Y3
 	VFMADD231PS  Y3, Y0, Y1
 	ADDQ         DX, CX
@@ -1978,7 +2142,7 @@ fresh_whole_2_by_1:
 	VADDPS  Y0, Y2, Y2
 
 unbiased_whole_2_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_whole_2_by_1
 	VXORPS Y0, Y0, Y0
 	VMAXPS Y1, Y0, Y1
@@ -1994,15 +2158,15 @@ linear_whole_2_by_1:
 	RET
 
 parts_2_by_1:
-	VBROADCASTSS 160(AX), Y3
+	VBROADCASTSS 176(AX), Y3
 	VMULPS       Y3, Y1, Y1
 	VMULPS       Y3, Y2, Y2
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_2_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y3
+	VBROADCASTSS 180(AX), Y3
 	VMASKMOVPS   (CX), Y0, Y4
 	VFMADD231PS  Y4, Y3, Y1
 	ADDQ         DX, CX
@@ -2019,7 +2183,7 @@ fresh_2_by_1:
 	VADDPS     Y3, Y2, Y2
 
 unbiased_2_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_2_by_1
 	VXORPS Y3, Y3, Y3
 	VMAXPS Y1, Y3, Y1
@@ -2035,59 +2199,70 @@ linear_2_by_1:
 	RET
 
 fewer_than_2_rows:
-	CMPQ   DX, $0x02
-	JNE    rows_1_fewer_than_2_vectors
-	VXORPS Y1, Y1, Y1
-	VXORPS Y2, Y2, Y2
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), CX
-	MOVQ   48(AX), DX
-	MOVQ   8(AX), BX
-	MOVQ   (AX), SI
-	MOVQ   64(AX), DI
-	MOVQ   72(AX), R8
-	SUBQ   R8, DI
-	TESTQ  R8, R8
-	JZ     rest_1_by_2
+	CMPQ       DX, $0x02
+	JNE        rows_1_fewer_than_2_vectors
+	VXORPS     Y1, Y1, Y1
+	VXORPS     Y2, Y2, Y2
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	MOVQ       64(AX), R9
+	MOVQ       72(AX), R10
+	SUBQ       R10, R9
+	IMULQ      DI, R10
+	ADDQ       R10, DX
+	NEGQ       R10
+	JZ         after_whole_depth_1_by_2
 
 whole_depth_1_by_2:
-	VMOVUPS      (BX), Y3
-	VMOVUPS      32(BX), Y4
-	VBROADCASTSS (SI), Y5
+	VMOVUPS      (DX)(R10*1), Y3
+	VMOVUPS      32(DX)(R10*1), Y4
+	VBROADCASTSS (CX), Y5
 	VFMADD231PS  Y3, Y5, Y1
 	VFMADD231PS  Y4, Y5, Y2
-	ADDQ         CX, SI
-	ADDQ         DX, BX
-	DECQ         R8
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R10
 	JNZ          whole_depth_1_by_2
 
-rest_1_by_2:
-	TESTQ DI, DI
-	JZ    done_1_by_2
+after_whole_depth_1_by_2:
+	IMULQ DI, R9
+	ADDQ  R9, DX
+	NEGQ  R9
+	JZ    after_depth_1_by_2
 
 depth_1_by_2:
-	VMOVUPS      (BX), Y3
-	VMASKMOVPS   32(BX), Y0, Y4
-	VBROADCASTSS (SI), Y5
+	VMOVUPS      (DX)(R9*1), Y3
+	VMASKMOVPS   32(DX)(R9*1), Y0, Y4
+	VBROADCASTSS (CX), Y5
 	VFMADD231PS  Y3, Y5, Y1
 	VFMADD231PS  Y4, Y5, Y2
-	ADDQ         CX, SI
-	ADDQ         DX, BX
-	DECQ         DI
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R9
 	JNZ          depth_1_by_2
 
-done_1_by_2:
-	CMPL         124(AX), $0x00
+after_depth_1_by_2:
+	CMPL         140(AX), $0x00
 	JE           parts_1_by_2
-	VBROADCASTSS 160(AX), Y0
+	VBROADCASTSS 176(AX), Y0
 	VMULPS       Y0, Y1, Y1
 	VMULPS       Y0, Y2, Y2
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_whole_1_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y0
+	VBROADCASTSS 180(AX), Y0
 	VMOVUPS      (CX), Y3
 	VFMADD231PS  Y3, Y0, Y1
 	VMOVUPS      32(CX), Y3
@@ -2104,7 +2279,7 @@ fresh_whole_1_by_2:
 	VADDPS  Y0, Y2, Y2
 
 unbiased_whole_1_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_whole_1_by_2
 	VXORPS Y0, Y0, Y0
 	VMAXPS Y1, Y0, Y1
@@ -2119,15 +2294,15 @@ linear_whole_1_by_2:
 	RET
 
 parts_1_by_2:
-	VBROADCASTSS 160(AX), Y3
+	VBROADCASTSS 176(AX), Y3
 	VMULPS       Y3, Y1, Y1
 	VMULPS       Y3, Y2, Y2
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_1_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y3
+	VBROADCASTSS 180(AX), Y3
 	VMOVUPS      (CX), Y4
 	VFMADD231PS  Y4, Y3, Y1
 	VMASKMOVPS   32(CX), Y0, Y4
@@ -2144,7 +2319,7 @@ fresh_1_by_2:
 	VADDPS     Y3, Y2, Y2
 
 unbiased_1_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_1_by_2
 	VXORPS Y3, Y3, Y3
 	VMAXPS Y1, Y3, Y1
@@ -2159,51 +2334,62 @@ linear_1_by_2:
 	RET
 
 rows_1_fewer_than_2_vectors:
-	VXORPS Y1, Y1, Y1
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), CX
-	MOVQ   48(AX), DX
-	MOVQ   8(AX), BX
-	MOVQ   (AX), SI
-	MOVQ   64(AX), DI
-	MOVQ   72(AX), R8
-	SUBQ   R8, DI
-	TESTQ  R8, R8
-	JZ     rest_1_by_1
+	VXORPS     Y1, Y1, Y1
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	MOVQ       64(AX), R9
+	MOVQ       72(AX), R10
+	SUBQ       R10, R9
+	IMULQ      DI, R10
+	ADDQ       R10, DX
+	NEGQ       R10
+	JZ         after_whole_depth_1_by_1
 
 whole_depth_1_by_1:
-	VMOVUPS      (BX), Y2
-	VBROADCASTSS (SI), Y3
+	VMOVUPS      (DX)(R10*1), Y2
+	VBROADCASTSS (CX), Y3
 	VFMADD231PS  Y2, Y3, Y1
-	ADDQ         CX, SI
-	ADDQ         DX, BX
-	DECQ         R8
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R10
 	JNZ          whole_depth_1_by_1
 
-rest_1_by_1:
-	TESTQ DI, DI
-	JZ    done_1_by_1
+after_whole_depth_1_by_1:
+	IMULQ DI, R9
+	ADDQ  R9, DX
+	NEGQ  R9
+	JZ    after_depth_1_by_1
 
 depth_1_by_1:
-	VMASKMOVPS   (BX), Y0, Y2
-	VBROADCASTSS (SI), Y3
+	VMASKMOVPS   (DX)(R9*1), Y0, Y2
+	VBROADCASTSS (CX), Y3
 	VFMADD231PS  Y2, Y3, Y1
-	ADDQ         CX, SI
-	ADDQ         DX, BX
-	DECQ         DI
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R9
 	JNZ          depth_1_by_1
 
-done_1_by_1:
-	CMPL         124(AX), $0x00
+after_depth_1_by_1:
+	CMPL         140(AX), $0x00
 	JE           parts_1_by_1
-	VBROADCASTSS 160(AX), Y0
+	VBROADCASTSS 176(AX), Y0
 	VMULPS       Y0, Y1, Y1
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_whole_1_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y0
+	VBROADCASTSS 180(AX), Y0
 	VMOVUPS      (CX), Y2
 	VFMADD231PS  Y2, Y0, Y1
 	ADDQ         DX, CX
@@ -2216,7 +2402,7 @@ fresh_whole_1_by_1:
 	VADDPS  Y0, Y1, Y1
 
 unbiased_whole_1_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_whole_1_by_1
 	VXORPS Y0, Y0, Y0
 	VMAXPS Y1, Y0, Y1
@@ -2229,14 +2415,14 @@ linear_whole_1_by_1:
 	RET
 
 parts_1_by_1:
-	VBROADCASTSS 160(AX), Y2
+	VBROADCASTSS 176(AX), Y2
 	VMULPS       Y2, Y1, Y1
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_1_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Y2
+	VBROADCASTSS 180(AX), Y2
 	VMASKMOVPS   (CX), Y0, Y3
 	VFMADD231PS  Y3, Y2, Y1
 	ADDQ         DX, CX
@@ -2249,7 +2435,7 @@ fresh_1_by_1:
 	VADDPS     Y2, Y1, Y1
 
 unbiased_1_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_1_by_1
 	VXORPS Y2, Y2, Y2
 	VMAXPS Y1, Y2, Y1
@@ -2304,20 +2490,26 @@ four:
 	VZEROUPPER
 	RET
 
-// func copyRowsAVX2(dst *float32, src *float32, dstStep int, srcStep int, rows int)
+// func copyRowsAVX2(dst *float32, src *float32, dstStep int, srcStep int, rows int, vectors int)
 // Requires: AVX
-TEXT ·copyRowsAVX2(SB), NOSPLIT, $0-40
-	MOVQ dst+0(FP), AX
-	MOVQ src+8(FP), CX
-	MOVQ dstStep+16(FP), DX
-	MOVQ srcStep+24(FP), BX
-	MOVQ rows+32(FP), SI
+TEXT ·copyRowsAVX2(SB), NOSPLIT, $0-48
+	MOVQ   dst+0(FP), AX
+	MOVQ   src+8(FP), CX
+	MOVQ   dstStep+16(FP), DX
+	MOVQ   srcStep+24(FP), BX
+	MOVQ   rows+32(FP), SI
+	MOVQ   vectors+40(FP), DI
+	IMUL3Q $0x08, DI, DI
 
 row:
-	VMOVUPS (CX), Y0
-	VMOVUPS Y0, (AX)
-	VMOVUPS 32(CX), Y0
-	VMOVUPS Y0, 32(AX)
+	XORQ R8, R8
+
+vector:
+	VMOVUPS (CX)(R8*4), Y0
+	VMOVUPS Y0, (AX)(R8*4)
+	ADDQ    $0x08, R8
+	CMPQ    R8, DI
+	JB      vector
 	ADDQ    BX, CX
 	ADDQ    DX, AX
 	DECQ    SI
@@ -2325,15 +2517,22 @@ row:
 	VZEROUPPER
 	RET
 
-// func prefetchRowsAVX2(src uintptr, step int, rows int)
+// func prefetchRows(src uintptr, step int, rows int, bytes int)
 // Requires: MMX+
-TEXT ·prefetchRowsAVX2(SB), NOSPLIT, $0-24
+TEXT ·prefetchRows(SB), NOSPLIT, $0-32
 	MOVQ src+0(FP), AX
 	MOVQ step+8(FP), CX
 	MOVQ rows+16(FP), DX
+	MOVQ bytes+24(FP), BX
 
 row:
-	PREFETCHT1 63(AX)
+	XORQ SI, SI
+
+line:
+	PREFETCHT1 63(AX)(SI*1)
+	ADDQ       $0x40, SI
+	CMPQ       SI, BX
+	JB         line
 	ADDQ       CX, AX
 	DECQ       DX
 	JNZ        row
@@ -3372,95 +3571,135 @@ depth_1_rows_4_bytes:
 	RET
 
 // func tileAVX512(t *byte)
-// Requires: AVX, AVX512F
+// Requires: AVX, AVX512F, MMX+
 TEXT ·tileAVX512(SB), NOSPLIT, $0-8
-	MOVQ   t+0(FP), AX
-	MOVL   96(AX), CX
-	KMOVW  CX, K1
-	MOVQ   80(AX), CX
-	MOVQ   88(AX), DX
-	CMPQ   CX, $0x08
-	JNE    fewer_than_8_rows
-	CMPQ   DX, $0x03
-	JNE    rows_8_fewer_than_3_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	VPXORD Z8, Z8, Z8
-	VPXORD Z9, Z9, Z9
-	VPXORD Z10, Z10, Z10
-	VPXORD Z11, Z11, Z11
-	VPXORD Z12, Z12, Z12
-	VPXORD Z13, Z13, Z13
-	VPXORD Z14, Z14, Z14
-	VPXORD Z15, Z15, Z15
-	VPXORD Z16, Z16, Z16
-	VPXORD Z17, Z17, Z17
-	VPXORD Z18, Z18, Z18
-	VPXORD Z19, Z19, Z19
-	VPXORD Z20, Z20, Z20
-	VPXORD Z21, Z21, Z21
-	VPXORD Z22, Z22, Z22
-	VPXORD Z23, Z23, Z23
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	LEAQ   (R8)(CX*2), R9
-	ADDQ   CX, R9
-	MOVQ   64(AX), R10
+	MOVQ       t+0(FP), AX
+	MOVL       112(AX), CX
+	KMOVW      CX, K1
+	MOVQ       80(AX), CX
+	MOVQ       88(AX), DX
+	CMPQ       CX, $0x08
+	JNE        fewer_than_8_rows
+	CMPQ       DX, $0x03
+	JNE        rows_8_fewer_than_3_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	VPXORD     Z8, Z8, Z8
+	VPXORD     Z9, Z9, Z9
+	VPXORD     Z10, Z10, Z10
+	VPXORD     Z11, Z11, Z11
+	VPXORD     Z12, Z12, Z12
+	VPXORD     Z13, Z13, Z13
+	VPXORD     Z14, Z14, Z14
+	VPXORD     Z15, Z15, Z15
+	VPXORD     Z16, Z16, Z16
+	VPXORD     Z17, Z17, Z17
+	VPXORD     Z18, Z18, Z18
+	VPXORD     Z19, Z19, Z19
+	VPXORD     Z20, Z20, Z20
+	VPXORD     Z21, Z21, Z21
+	VPXORD     Z22, Z22, Z22
+	VPXORD     Z23, Z23, Z23
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	IMUL3Q     $0x05, 32(AX), R11
+	IMUL3Q     $0x07, 32(AX), R12
+	MOVQ       64(AX), R13
+	IMULQ      DI, R13
+	ADDQ       R13, DX
+	NEGQ       R13
+	JZ         after_depth_8_by_3
 
 depth_8_by_3:
-	VMOVUPS      (SI), Z24
-	VMOVUPS      64(SI), Z25
-	VMOVUPS.Z    128(SI), K1, Z26
-	VBROADCASTSS (DI), Z27
+	VMOVUPS      (DX)(R13*1), Z24
+	VMOVUPS      64(DX)(R13*1), Z25
+	VMOVUPS.Z    128(DX)(R13*1), K1, Z26
+	VBROADCASTSS (CX), Z27
 	VFMADD231PS  Z24, Z27, Z0
 	VFMADD231PS  Z25, Z27, Z1
 	VFMADD231PS  Z26, Z27, Z2
-	VBROADCASTSS (DI)(CX*1), Z27
+	VBROADCASTSS (CX)(R9*1), Z27
 	VFMADD231PS  Z24, Z27, Z3
 	VFMADD231PS  Z25, Z27, Z4
 	VFMADD231PS  Z26, Z27, Z5
-	VBROADCASTSS (DI)(CX*2), Z27
+	VBROADCASTSS (CX)(R9*2), Z27
 	VFMADD231PS  Z24, Z27, Z6
 	VFMADD231PS  Z25, Z27, Z7
 	VFMADD231PS  Z26, Z27, Z8
-	VBROADCASTSS (R8), Z27
+	VBROADCASTSS (CX)(R10*1), Z27
 	VFMADD231PS  Z24, Z27, Z9
 	VFMADD231PS  Z25, Z27, Z10
 	VFMADD231PS  Z26, Z27, Z11
-	VBROADCASTSS (R8)(CX*1), Z27
+	VBROADCASTSS (CX)(R9*4), Z27
 	VFMADD231PS  Z24, Z27, Z12
 	VFMADD231PS  Z25, Z27, Z13
 	VFMADD231PS  Z26, Z27, Z14
-	VBROADCASTSS (R8)(CX*2), Z27
+	VBROADCASTSS (CX)(R11*1), Z27
 	VFMADD231PS  Z24, Z27, Z15
 	VFMADD231PS  Z25, Z27, Z16
 	VFMADD231PS  Z26, Z27, Z17
-	VBROADCASTSS (R9), Z27
+	VBROADCASTSS (CX)(R10*2), Z27
 	VFMADD231PS  Z24, Z27, Z18
 	VFMADD231PS  Z25, Z27, Z19
 	VFMADD231PS  Z26, Z27, Z20
-	VBROADCASTSS (R9)(CX*1), Z27
+	VBROADCASTSS (CX)(R12*1), Z27
 	VFMADD231PS  Z24, Z27, Z21
 	VFMADD231PS  Z25, Z27, Z22
 	VFMADD231PS  Z26, Z27, Z23
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         DX, R9
-	ADDQ         BX, SI
-	DECQ         R10
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R13
 	JNZ          depth_8_by_3
-	VBROADCASTSS 160(AX), Z24
+
+after_depth_8_by_3:
+	VBROADCASTSS 176(AX), Z24
 	VMULPS       Z24, Z0, Z0
 	VMULPS       Z24, Z1, Z1
 	VMULPS       Z24, Z2, Z2
@@ -3486,11 +3725,11 @@ depth_8_by_3:
 	VMULPS       Z24, Z22, Z22
 	VMULPS       Z24, Z23, Z23
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_8_by_3
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z24
+	VBROADCASTSS 180(AX), Z24
 	VMOVUPS      (CX), Z25
 	VFMADD231PS  Z25, Z24, Z0
 	VMOVUPS      64(CX), Z25
@@ -3581,7 +3820,7 @@ fresh_8_by_3:
 	VADDPS    Z24, Z23, Z23
 
 unbiased_8_by_3:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_8_by_3
 	VPXORD Z28, Z28, Z28
 	VMAXPS Z0, Z28, Z0
@@ -3647,69 +3886,101 @@ linear_8_by_3:
 	RET
 
 rows_8_fewer_than_3_vectors:
-	CMPQ   DX, $0x02
-	JNE    rows_8_fewer_than_2_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	VPXORD Z8, Z8, Z8
-	VPXORD Z9, Z9, Z9
-	VPXORD Z10, Z10, Z10
-	VPXORD Z11, Z11, Z11
-	VPXORD Z12, Z12, Z12
-	VPXORD Z13, Z13, Z13
-	VPXORD Z14, Z14, Z14
-	VPXORD Z15, Z15, Z15
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	LEAQ   (R8)(CX*2), R9
-	ADDQ   CX, R9
-	MOVQ   64(AX), R10
+	CMPQ       DX, $0x02
+	JNE        rows_8_fewer_than_2_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	VPXORD     Z8, Z8, Z8
+	VPXORD     Z9, Z9, Z9
+	VPXORD     Z10, Z10, Z10
+	VPXORD     Z11, Z11, Z11
+	VPXORD     Z12, Z12, Z12
+	VPXORD     Z13, Z13, Z13
+	VPXORD     Z14, Z14, Z14
+	VPXORD     Z15, Z15, Z15
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	IMUL3Q     $0x05, 32(AX), R11
+	IMUL3Q     $0x07, 32(AX), R12
+	MOVQ       64(AX), R13
+	IMULQ      DI, R13
+	ADDQ       R13, DX
+	NEGQ       R13
+	JZ         after_depth_8_by_2
 
 depth_8_by_2:
-	VMOVUPS      (SI), Z16
-	VMOVUPS.Z    64(SI), K1, Z17
-	VBROADCASTSS (DI), Z18
+	VMOVUPS      (DX)(R13*1), Z16
+	VMOVUPS.Z    64(DX)(R13*1), K1, Z17
+	VBROADCASTSS (CX), Z18
 	VFMADD231PS  Z16, Z18, Z0
 	VFMADD231PS  Z17, Z18, Z1
-	VBROADCASTSS (DI)(CX*1), Z18
+	VBROADCASTSS (CX)(R9*1), Z18
 	VFMADD231PS  Z16, Z18, Z2
 	VFMADD231PS  Z17, Z18, Z3
-	VBROADCASTSS (DI)(CX*2), Z18
+	VBROADCASTSS (CX)(R9*2), Z18
 	VFMADD231PS  Z16, Z18, Z4
 	VFMADD231PS  Z17, Z18, Z5
-	VBROADCASTSS (R8), Z18
+	VBROADCASTSS (CX)(R10*1), Z18
 	VFMADD231PS  Z16, Z18, Z6
 	VFMADD231PS  Z17, Z18, Z7
-	VBROADCASTSS (R8)(CX*1), Z18
+	VBROADCASTSS (CX)(R9*4), Z18
 	VFMADD231PS  Z16, Z18, Z8
 	VFMADD231PS  Z17, Z18, Z9
-	VBROADCASTSS (R8)(CX*2), Z18
+	VBROADCASTSS (CX)(R11*1), Z18
 	VFMADD231PS  Z16, Z18, Z10
 	VFMADD231PS  Z17, Z18, Z11
-	VBROADCASTSS (R9), Z18
+	VBROADCASTSS (CX)(R10*2), Z18
 	VFMADD231PS  Z16, Z18, Z12
 	VFMADD231PS  Z17, Z18, Z13
-	VBROADCASTSS (R9)(CX*1), Z18
+	VBROADCASTSS (CX)(R12*1), Z18
 	VFMADD231PS  Z16, Z18, Z14
 	VFMADD231PS  Z17, Z18, Z15
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         DX, R9
-	ADDQ         BX, SI
-	DECQ         R10
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R13
 	JNZ          depth_8_by_2
-	VBROADCASTSS 160(AX), Z16
+
+after_depth_8_by_2:
+	VBROADCASTSS 176(AX), Z16
 	VMULPS       Z16, Z0, Z0
 	VMULPS       Z16, Z1, Z1
 	VMULPS       Z16, Z2, Z2
@@ -3727,11 +3998,11 @@ depth_8_by_2:
 	VMULPS       Z16, Z14, Z14
 	VMULPS       Z16, Z15, Z15
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_8_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z16
+	VBROADCASTSS 180(AX), Z16
 	VMOVUPS      (CX), Z17
 	VFMADD231PS  Z17, Z16, Z0
 	VMOVUPS.Z    64(CX), K1, Z17
@@ -3797,7 +4068,7 @@ fresh_8_by_2:
 	VADDPS    Z16, Z15, Z15
 
 unbiased_8_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_8_by_2
 	VPXORD Z19, Z19, Z19
 	VMAXPS Z0, Z19, Z0
@@ -3847,50 +4118,74 @@ linear_8_by_2:
 	RET
 
 rows_8_fewer_than_2_vectors:
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	LEAQ   (R8)(CX*2), R9
-	ADDQ   CX, R9
-	MOVQ   64(AX), R10
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	IMUL3Q     $0x05, 32(AX), R11
+	IMUL3Q     $0x07, 32(AX), R12
+	MOVQ       64(AX), R13
+	IMULQ      DI, R13
+	ADDQ       R13, DX
+	NEGQ       R13
+	JZ         after_depth_8_by_1
 
 depth_8_by_1:
-	VMOVUPS.Z    (SI), K1, Z8
-	VBROADCASTSS (DI), Z9
+	VMOVUPS.Z    (DX)(R13*1), K1, Z8
+	VBROADCASTSS (CX), Z9
 	VFMADD231PS  Z8, Z9, Z0
-	VBROADCASTSS (DI)(CX*1), Z9
+	VBROADCASTSS (CX)(R9*1), Z9
 	VFMADD231PS  Z8, Z9, Z1
-	VBROADCASTSS (DI)(CX*2), Z9
+	VBROADCASTSS (CX)(R9*2), Z9
 	VFMADD231PS  Z8, Z9, Z2
-	VBROADCASTSS (R8), Z9
+	VBROADCASTSS (CX)(R10*1), Z9
 	VFMADD231PS  Z8, Z9, Z3
-	VBROADCASTSS (R8)(CX*1), Z9
+	VBROADCASTSS (CX)(R9*4), Z9
 	VFMADD231PS  Z8, Z9, Z4
-	VBROADCASTSS (R8)(CX*2), Z9
+	VBROADCASTSS (CX)(R11*1), Z9
 	VFMADD231PS  Z8, Z9, Z5
-	VBROADCASTSS (R9), Z9
+	VBROADCASTSS (CX)(R10*2), Z9
 	VFMADD231PS  Z8, Z9, Z6
-	VBROADCASTSS (R9)(CX*1), Z9
+	VBROADCASTSS (CX)(R12*1), Z9
 	VFMADD231PS  Z8, Z9, Z7
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         DX, R9
-	ADDQ         BX, SI
-	DECQ         R10
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R13
 	JNZ          depth_8_by_1
-	VBROADCASTSS 160(AX), Z8
+
+after_depth_8_by_1:
+	VBROADCASTSS 176(AX), Z8
 	VMULPS       Z8, Z0, Z0
 	VMULPS       Z8, Z1, Z1
 	VMULPS       Z8, Z2, Z2
@@ -3900,11 +4195,11 @@ depth_8_by_1:
 	VMULPS       Z8, Z6, Z6
 	VMULPS       Z8, Z7, Z7
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_8_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z8
+	VBROADCASTSS 180(AX), Z8
 	VMOVUPS.Z    (CX), K1, Z9
 	VFMADD231PS  Z9, Z8, Z0
 	ADDQ         DX, CX
@@ -3945,7 +4240,7 @@ fresh_8_by_1:
 	VADDPS    Z8, Z7, Z7
 
 unbiased_8_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_8_by_1
 	VPXORD Z10, Z10, Z10
 	VMAXPS Z0, Z10, Z0
@@ -3979,81 +4274,116 @@ linear_8_by_1:
 	RET
 
 fewer_than_8_rows:
-	CMPQ   CX, $0x07
-	JNE    fewer_than_7_rows
-	CMPQ   DX, $0x03
-	JNE    rows_7_fewer_than_3_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	VPXORD Z8, Z8, Z8
-	VPXORD Z9, Z9, Z9
-	VPXORD Z10, Z10, Z10
-	VPXORD Z11, Z11, Z11
-	VPXORD Z12, Z12, Z12
-	VPXORD Z13, Z13, Z13
-	VPXORD Z14, Z14, Z14
-	VPXORD Z15, Z15, Z15
-	VPXORD Z16, Z16, Z16
-	VPXORD Z17, Z17, Z17
-	VPXORD Z18, Z18, Z18
-	VPXORD Z19, Z19, Z19
-	VPXORD Z20, Z20, Z20
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	LEAQ   (R8)(CX*2), R9
-	ADDQ   CX, R9
-	MOVQ   64(AX), R10
+	CMPQ       CX, $0x07
+	JNE        fewer_than_7_rows
+	CMPQ       DX, $0x03
+	JNE        rows_7_fewer_than_3_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	VPXORD     Z8, Z8, Z8
+	VPXORD     Z9, Z9, Z9
+	VPXORD     Z10, Z10, Z10
+	VPXORD     Z11, Z11, Z11
+	VPXORD     Z12, Z12, Z12
+	VPXORD     Z13, Z13, Z13
+	VPXORD     Z14, Z14, Z14
+	VPXORD     Z15, Z15, Z15
+	VPXORD     Z16, Z16, Z16
+	VPXORD     Z17, Z17, Z17
+	VPXORD     Z18, Z18, Z18
+	VPXORD     Z19, Z19, Z19
+	VPXORD     Z20, Z20, Z20
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	IMUL3Q     $0x05, 32(AX), R11
+	MOVQ       64(AX), R12
+	IMULQ      DI, R12
+	ADDQ       R12, DX
+	NEGQ       R12
+	JZ         after_depth_7_by_3
 
 depth_7_by_3:
-	VMOVUPS      (SI), Z21
-	VMOVUPS      64(SI), Z22
-	VMOVUPS.Z    128(SI), K1, Z23
-	VBROADCASTSS (DI), Z24
+	VMOVUPS      (DX)(R12*1), Z21
+	VMOVUPS      64(DX)(R12*1), Z22
+	VMOVUPS.Z    128(DX)(R12*1), K1, Z23
+	VBROADCASTSS (CX), Z24
 	VFMADD231PS  Z21, Z24, Z0
 	VFMADD231PS  Z22, Z24, Z1
 	VFMADD231PS  Z23, Z24, Z2
-	VBROADCASTSS (DI)(CX*1), Z24
+	VBROADCASTSS (CX)(R9*1), Z24
 	VFMADD231PS  Z21, Z24, Z3
 	VFMADD231PS  Z22, Z24, Z4
 	VFMADD231PS  Z23, Z24, Z5
-	VBROADCASTSS (DI)(CX*2), Z24
+	VBROADCASTSS (CX)(R9*2), Z24
 	VFMADD231PS  Z21, Z24, Z6
 	VFMADD231PS  Z22, Z24, Z7
 	VFMADD231PS  Z23, Z24, Z8
-	VBROADCASTSS (R8), Z24
+	VBROADCASTSS (CX)(R10*1), Z24
 	VFMADD231PS  Z21, Z24, Z9
 	VFMADD231PS  Z22, Z24, Z10
 	VFMADD231PS  Z23, Z24, Z11
-	VBROADCASTSS (R8)(CX*1), Z24
+	VBROADCASTSS (CX)(R9*4), Z24
 	VFMADD231PS  Z21, Z24, Z12
 	VFMADD231PS  Z22, Z24, Z13
 	VFMADD231PS  Z23, Z24, Z14
-	VBROADCASTSS (R8)(CX*2), Z24
+	VBROADCASTSS (CX)(R11*1), Z24
 	VFMADD231PS  Z21, Z24, Z15
 	VFMADD231PS  Z22, Z24, Z16
 	VFMADD231PS  Z23, Z24, Z17
-	VBROADCASTSS (R9), Z24
+	VBROADCASTSS (CX)(R10*2), Z24
 	VFMADD231PS  Z21, Z24, Z18
 	VFMADD231PS  Z22, Z24, Z19
 	VFMADD231PS  Z23, Z24, Z20
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         DX, R9
-	ADDQ         BX, SI
-	DECQ         R10
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R12
 	JNZ          depth_7_by_3
-	VBROADCASTSS 160(AX), Z21
+
+after_depth_7_by_3:
+	VBROADCASTSS 176(AX), Z21
 	VMULPS       Z21, Z0, Z0
 	VMULPS       Z21, Z1, Z1
 	VMULPS       Z21, Z2, Z2
@@ -4076,11 +4406,11 @@ depth_7_by_3:
 	VMULPS       Z21, Z19, Z19
 	VMULPS       Z21, Z20, Z20
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_7_by_3
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z21
+	VBROADCASTSS 180(AX), Z21
 	VMOVUPS      (CX), Z22
 	VFMADD231PS  Z22, Z21, Z0
 	VMOVUPS      64(CX), Z22
@@ -4161,7 +4491,7 @@ fresh_7_by_3:
 	VADDPS    Z21, Z20, Z20
 
 unbiased_7_by_3:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_7_by_3
 	VPXORD Z25, Z25, Z25
 	VMAXPS Z0, Z25, Z0
@@ -4220,64 +4550,92 @@ linear_7_by_3:
 	RET
 
 rows_7_fewer_than_3_vectors:
-	CMPQ   DX, $0x02
-	JNE    rows_7_fewer_than_2_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	VPXORD Z8, Z8, Z8
-	VPXORD Z9, Z9, Z9
-	VPXORD Z10, Z10, Z10
-	VPXORD Z11, Z11, Z11
-	VPXORD Z12, Z12, Z12
-	VPXORD Z13, Z13, Z13
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	LEAQ   (R8)(CX*2), R9
-	ADDQ   CX, R9
-	MOVQ   64(AX), R10
+	CMPQ       DX, $0x02
+	JNE        rows_7_fewer_than_2_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	VPXORD     Z8, Z8, Z8
+	VPXORD     Z9, Z9, Z9
+	VPXORD     Z10, Z10, Z10
+	VPXORD     Z11, Z11, Z11
+	VPXORD     Z12, Z12, Z12
+	VPXORD     Z13, Z13, Z13
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	IMUL3Q     $0x05, 32(AX), R11
+	MOVQ       64(AX), R12
+	IMULQ      DI, R12
+	ADDQ       R12, DX
+	NEGQ       R12
+	JZ         after_depth_7_by_2
 
 depth_7_by_2:
-	VMOVUPS      (SI), Z14
-	VMOVUPS.Z    64(SI), K1, Z15
-	VBROADCASTSS (DI), Z16
+	VMOVUPS      (DX)(R12*1), Z14
+	VMOVUPS.Z    64(DX)(R12*1), K1, Z15
+	VBROADCASTSS (CX), Z16
 	VFMADD231PS  Z14, Z16, Z0
 	VFMADD231PS  Z15, Z16, Z1
-	VBROADCASTSS (DI)(CX*1), Z16
+	VBROADCASTSS (CX)(R9*1), Z16
 	VFMADD231PS  Z14, Z16, Z2
 	VFMADD231PS  Z15, Z16, Z3
-	VBROADCASTSS (DI)(CX*2), Z16
+	VBROADCASTSS (CX)(R9*2), Z16
 	VFMADD231PS  Z14, Z16, Z4
 	VFMADD231PS  Z15, Z16, Z5
-	VBROADCASTSS (R8), Z16
+	VBROADCASTSS (CX)(R10*1), Z16
 	VFMADD231PS  Z14, Z16, Z6
 	VFMADD231PS  Z15, Z16, Z7
-	VBROADCASTSS (R8)(CX*1), Z16
+	VBROADCASTSS (CX)(R9*4), Z16
 	VFMADD231PS  Z14, Z16, Z8
 	VFMADD231PS  Z15, Z16, Z9
-	VBROADCASTSS (R8)(CX*2), Z16
+	VBROADCASTSS (CX)(R11*1), Z16
 	VFMADD231PS  Z14, Z16, Z10
 	VFMADD231PS  Z15, Z16, Z11
-	VBROADCASTSS (R9), Z16
+	VBROADCASTSS (CX)(R10*2), Z16
 	VFMADD231PS  Z14, Z16, Z12
 	VFMADD231PS  Z15, Z16, Z13
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         DX, R9
-	ADDQ         BX, SI
-	DECQ         R10
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R12
 	JNZ          depth_7_by_2
-	VBROADCASTSS 160(AX), Z14
+
+after_depth_7_by_2:
+	VBROADCASTSS 176(AX), Z14
 	VMULPS       Z14, Z0, Z0
 	VMULPS       Z14, Z1, Z1
 	VMULPS       Z14, Z2, Z2
@@ -4293,11 +4651,11 @@ depth_7_by_2:
 	VMULPS       Z14, Z12, Z12
 	VMULPS       Z14, Z13, Z13
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_7_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z14
+	VBROADCASTSS 180(AX), Z14
 	VMOVUPS      (CX), Z15
 	VFMADD231PS  Z15, Z14, Z0
 	VMOVUPS.Z    64(CX), K1, Z15
@@ -4356,7 +4714,7 @@ fresh_7_by_2:
 	VADDPS    Z14, Z13, Z13
 
 unbiased_7_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_7_by_2
 	VPXORD Z17, Z17, Z17
 	VMAXPS Z0, Z17, Z0
@@ -4401,47 +4759,68 @@ linear_7_by_2:
 	RET
 
 rows_7_fewer_than_2_vectors:
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	LEAQ   (R8)(CX*2), R9
-	ADDQ   CX, R9
-	MOVQ   64(AX), R10
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	IMUL3Q     $0x05, 32(AX), R11
+	MOVQ       64(AX), R12
+	IMULQ      DI, R12
+	ADDQ       R12, DX
+	NEGQ       R12
+	JZ         after_depth_7_by_1
 
 depth_7_by_1:
-	VMOVUPS.Z    (SI), K1, Z7
-	VBROADCASTSS (DI), Z8
+	VMOVUPS.Z    (DX)(R12*1), K1, Z7
+	VBROADCASTSS (CX), Z8
 	VFMADD231PS  Z7, Z8, Z0
-	VBROADCASTSS (DI)(CX*1), Z8
+	VBROADCASTSS (CX)(R9*1), Z8
 	VFMADD231PS  Z7, Z8, Z1
-	VBROADCASTSS (DI)(CX*2), Z8
+	VBROADCASTSS (CX)(R9*2), Z8
 	VFMADD231PS  Z7, Z8, Z2
-	VBROADCASTSS (R8), Z8
+	VBROADCASTSS (CX)(R10*1), Z8
 	VFMADD231PS  Z7, Z8, Z3
-	VBROADCASTSS (R8)(CX*1), Z8
+	VBROADCASTSS (CX)(R9*4), Z8
 	VFMADD231PS  Z7, Z8, Z4
-	VBROADCASTSS (R8)(CX*2), Z8
+	VBROADCASTSS (CX)(R11*1), Z8
 	VFMADD231PS  Z7, Z8, Z5
-	VBROADCASTSS (R9), Z8
+	VBROADCASTSS (CX)(R10*2), Z8
 	VFMADD231PS  Z7, Z8, Z6
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         DX, R9
-	ADDQ         BX, SI
-	DECQ         R10
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R12
 	JNZ          depth_7_by_1
-	VBROADCASTSS 160(AX), Z7
+
+after_depth_7_by_1:
+	VBROADCASTSS 176(AX), Z7
 	VMULPS       Z7, Z0, Z0
 	VMULPS       Z7, Z1, Z1
 	VMULPS       Z7, Z2, Z2
@@ -4450,11 +4829,11 @@ depth_7_by_1:
 	VMULPS       Z7, Z5, Z5
 	VMULPS       Z7, Z6, Z6
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_7_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z7
+	VBROADCASTSS 180(AX), Z7
 	VMOVUPS.Z    (CX), K1, Z8
 	VFMADD231PS  Z8, Z7, Z0
 	ADDQ         DX, CX
@@ -4491,7 +4870,7 @@ fresh_7_by_1:
 	VADDPS    Z7, Z6, Z6
 
 unbiased_7_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_7_by_1
 	VPXORD Z9, Z9, Z9
 	VMAXPS Z0, Z9, Z0
@@ -4522,71 +4901,105 @@ linear_7_by_1:
 	RET
 
 fewer_than_7_rows:
-	CMPQ   CX, $0x06
-	JNE    fewer_than_6_rows
-	CMPQ   DX, $0x03
-	JNE    rows_6_fewer_than_3_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	VPXORD Z8, Z8, Z8
-	VPXORD Z9, Z9, Z9
-	VPXORD Z10, Z10, Z10
-	VPXORD Z11, Z11, Z11
-	VPXORD Z12, Z12, Z12
-	VPXORD Z13, Z13, Z13
-	VPXORD Z14, Z14, Z14
-	VPXORD Z15, Z15, Z15
-	VPXORD Z16, Z16, Z16
-	VPXORD Z17, Z17, Z17
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
+	CMPQ       CX, $0x06
+	JNE        fewer_than_6_rows
+	CMPQ       DX, $0x03
+	JNE        rows_6_fewer_than_3_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	VPXORD     Z8, Z8, Z8
+	VPXORD     Z9, Z9, Z9
+	VPXORD     Z10, Z10, Z10
+	VPXORD     Z11, Z11, Z11
+	VPXORD     Z12, Z12, Z12
+	VPXORD     Z13, Z13, Z13
+	VPXORD     Z14, Z14, Z14
+	VPXORD     Z15, Z15, Z15
+	VPXORD     Z16, Z16, Z16
+	VPXORD     Z17, Z17, Z17
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	IMUL3Q     $0x05, 32(AX), R11
+	MOVQ       64(AX), R12
+	IMULQ      DI, R12
+	ADDQ       R12, DX
+	NEGQ       R12
+	JZ         after_depth_6_by_3
 
 depth_6_by_3:
-	VMOVUPS      (SI), Z18
-	VMOVUPS      64(SI), Z19
-	VMOVUPS.Z    128(SI), K1, Z20
-	VBROADCASTSS (DI), Z21
+	VMOVUPS      (DX)(R12*1), Z18
+	VMOVUPS      64(DX)(R12*1), Z19
+	VMOVUPS.Z    128(DX)(R12*1), K1, Z20
+	VBROADCASTSS (CX), Z21
 	VFMADD231PS  Z18, Z21, Z0
 	VFMADD231PS  Z19, Z21, Z1
 	VFMADD231PS  Z20, Z21, Z2
-	VBROADCASTSS (DI)(CX*1), Z21
+	VBROADCASTSS (CX)(R9*1), Z21
 	VFMADD231PS  Z18, Z21, Z3
 	VFMADD231PS  Z19, Z21, Z4
 	VFMADD231PS  Z20, Z21, Z5
-	VBROADCASTSS (DI)(CX*2), Z21
+	VBROADCASTSS (CX)(R9*2), Z21
 	VFMADD231PS  Z18, Z21, Z6
 	VFMADD231PS  Z19, Z21, Z7
 	VFMADD231PS  Z20, Z21, Z8
-	VBROADCASTSS (R8), Z21
+	VBROADCASTSS (CX)(R10*1), Z21
 	VFMADD231PS  Z18, Z21, Z9
 	VFMADD231PS  Z19, Z21, Z10
 	VFMADD231PS  Z20, Z21, Z11
-	VBROADCASTSS (R8)(CX*1), Z21
+	VBROADCASTSS (CX)(R9*4), Z21
 	VFMADD231PS  Z18, Z21, Z12
 	VFMADD231PS  Z19, Z21, Z13
 	VFMADD231PS  Z20, Z21, Z14
-	VBROADCASTSS (R8)(CX*2), Z21
+	VBROADCASTSS (CX)(R11*1), Z21
 	VFMADD231PS  Z18, Z21, Z15
 	VFMADD231PS  Z19, Z21, Z16
 	VFMADD231PS  Z20, Z21, Z17
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R12
 	JNZ          depth_6_by_3
-	VBROADCASTSS 160(AX), Z18
+
+after_depth_6_by_3:
+	VBROADCASTSS 176(AX), Z18
 	VMULPS       Z18, Z0, Z0
 	VMULPS       Z18, Z1, Z1
 	VMULPS       Z18, Z2, Z2
@@ -4606,11 +5019,11 @@ depth_6_by_3:
 	VMULPS       Z18, Z16, Z16
 	VMULPS       Z18, Z17, Z17
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_6_by_3
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z18
+	VBROADCASTSS 180(AX), Z18
 	VMOVUPS      (CX), Z19
 	VFMADD231PS  Z19, Z18, Z0
 	VMOVUPS      64(CX), Z19
@@ -4681,7 +5094,7 @@ fresh_6_by_3:
 	VADDPS    Z18, Z17, Z17
 
 unbiased_6_by_3:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_6_by_3
 	VPXORD Z22, Z22, Z22
 	VMAXPS Z0, Z22, Z0
@@ -4733,56 +5146,84 @@ linear_6_by_3:
 	RET
 
 rows_6_fewer_than_3_vectors:
-	CMPQ   DX, $0x02
-	JNE    rows_6_fewer_than_2_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	VPXORD Z8, Z8, Z8
-	VPXORD Z9, Z9, Z9
-	VPXORD Z10, Z10, Z10
-	VPXORD Z11, Z11, Z11
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
+	CMPQ       DX, $0x02
+	JNE        rows_6_fewer_than_2_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	VPXORD     Z8, Z8, Z8
+	VPXORD     Z9, Z9, Z9
+	VPXORD     Z10, Z10, Z10
+	VPXORD     Z11, Z11, Z11
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	IMUL3Q     $0x05, 32(AX), R11
+	MOVQ       64(AX), R12
+	IMULQ      DI, R12
+	ADDQ       R12, DX
+	NEGQ       R12
+	JZ         after_depth_6_by_2
 
 depth_6_by_2:
-	VMOVUPS      (SI), Z12
-	VMOVUPS.Z    64(SI), K1, Z13
-	VBROADCASTSS (DI), Z14
+	VMOVUPS      (DX)(R12*1), Z12
+	VMOVUPS.Z    64(DX)(R12*1), K1, Z13
+	VBROADCASTSS (CX), Z14
 	VFMADD231PS  Z12, Z14, Z0
 	VFMADD231PS  Z13, Z14, Z1
-	VBROADCASTSS (DI)(CX*1), Z14
+	VBROADCASTSS (CX)(R9*1), Z14
 	VFMADD231PS  Z12, Z14, Z2
 	VFMADD231PS  Z13, Z14, Z3
-	VBROADCASTSS (DI)(CX*2), Z14
+	VBROADCASTSS (CX)(R9*2), Z14
 	VFMADD231PS  Z12, Z14, Z4
 	VFMADD231PS  Z13, Z14, Z5
-	VBROADCASTSS (R8), Z14
+	VBROADCASTSS (CX)(R10*1), Z14
 	VFMADD231PS  Z12, Z14, Z6
 	VFMADD231PS  Z13, Z14, Z7
-	VBROADCASTSS (R8)(CX*1), Z14
+	VBROADCASTSS (CX)(R9*4), Z14
 	VFMADD231PS  Z12, Z14, Z8
 	VFMADD231PS  Z13, Z14, Z9
-	VBROADCASTSS (R8)(CX*2), Z14
+	VBROADCASTSS (CX)(R11*1), Z14
 	VFMADD231PS  Z12, Z14, Z10
 	VFMADD231PS  Z13, Z14, Z11
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R12
 	JNZ          depth_6_by_2
-	VBROADCASTSS 160(AX), Z12
+
+after_depth_6_by_2:
+	VBROADCASTSS 176(AX), Z12
 	VMULPS       Z12, Z0, Z0
 	VMULPS       Z12, Z1, Z1
 	VMULPS       Z12, Z2, Z2
@@ -4796,11 +5237,11 @@ depth_6_by_2:
 	VMULPS       Z12, Z10, Z10
 	VMULPS       Z12, Z11, Z11
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_6_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z12
+	VBROADCASTSS 180(AX), Z12
 	VMOVUPS      (CX), Z13
 	VFMADD231PS  Z13, Z12, Z0
 	VMOVUPS.Z    64(CX), K1, Z13
@@ -4852,7 +5293,7 @@ fresh_6_by_2:
 	VADDPS    Z12, Z11, Z11
 
 unbiased_6_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_6_by_2
 	VPXORD Z15, Z15, Z15
 	VMAXPS Z0, Z15, Z0
@@ -4892,41 +5333,63 @@ linear_6_by_2:
 	RET
 
 rows_6_fewer_than_2_vectors:
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	IMUL3Q     $0x05, 32(AX), R11
+	MOVQ       64(AX), R12
+	IMULQ      DI, R12
+	ADDQ       R12, DX
+	NEGQ       R12
+	JZ         after_depth_6_by_1
 
 depth_6_by_1:
-	VMOVUPS.Z    (SI), K1, Z6
-	VBROADCASTSS (DI), Z7
+	VMOVUPS.Z    (DX)(R12*1), K1, Z6
+	VBROADCASTSS (CX), Z7
 	VFMADD231PS  Z6, Z7, Z0
-	VBROADCASTSS (DI)(CX*1), Z7
+	VBROADCASTSS (CX)(R9*1), Z7
 	VFMADD231PS  Z6, Z7, Z1
-	VBROADCASTSS (DI)(CX*2), Z7
+	VBROADCASTSS (CX)(R9*2), Z7
 	VFMADD231PS  Z6, Z7, Z2
-	VBROADCASTSS (R8), Z7
+	VBROADCASTSS (CX)(R10*1), Z7
 	VFMADD231PS  Z6, Z7, Z3
-	VBROADCASTSS (R8)(CX*1), Z7
+	VBROADCASTSS (CX)(R9*4), Z7
 	VFMADD231PS  Z6, Z7, Z4
-	VBROADCASTSS (R8)(CX*2), Z7
+	VBROADCASTSS (CX)(R11*1), Z7
 	VFMADD231PS  Z6, Z7, Z5
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R12
 	JNZ          depth_6_by_1
-	VBROADCASTSS 160(AX), Z6
+
+after_depth_6_by_1:
+	VBROADCASTSS 176(AX), Z6
 	VMULPS       Z6, Z0, Z0
 	VMULPS       Z6, Z1, Z1
 	VMULPS       Z6, Z2, Z2
@@ -4934,11 +5397,11 @@ depth_6_by_1:
 	VMULPS       Z6, Z4, Z4
 	VMULPS       Z6, Z5, Z5
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_6_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z6
+	VBROADCASTSS 180(AX), Z6
 	VMOVUPS.Z    (CX), K1, Z7
 	VFMADD231PS  Z7, Z6, Z0
 	ADDQ         DX, CX
@@ -4971,7 +5434,7 @@ fresh_6_by_1:
 	VADDPS    Z6, Z5, Z5
 
 unbiased_6_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_6_by_1
 	VPXORD Z8, Z8, Z8
 	VMAXPS Z0, Z8, Z0
@@ -4999,64 +5462,93 @@ linear_6_by_1:
 	RET
 
 fewer_than_6_rows:
-	CMPQ   CX, $0x05
-	JNE    fewer_than_5_rows
-	CMPQ   DX, $0x03
-	JNE    rows_5_fewer_than_3_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	VPXORD Z8, Z8, Z8
-	VPXORD Z9, Z9, Z9
-	VPXORD Z10, Z10, Z10
-	VPXORD Z11, Z11, Z11
-	VPXORD Z12, Z12, Z12
-	VPXORD Z13, Z13, Z13
-	VPXORD Z14, Z14, Z14
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
+	CMPQ       CX, $0x05
+	JNE        fewer_than_5_rows
+	CMPQ       DX, $0x03
+	JNE        rows_5_fewer_than_3_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	VPXORD     Z8, Z8, Z8
+	VPXORD     Z9, Z9, Z9
+	VPXORD     Z10, Z10, Z10
+	VPXORD     Z11, Z11, Z11
+	VPXORD     Z12, Z12, Z12
+	VPXORD     Z13, Z13, Z13
+	VPXORD     Z14, Z14, Z14
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	MOVQ       64(AX), R11
+	IMULQ      DI, R11
+	ADDQ       R11, DX
+	NEGQ       R11
+	JZ         after_depth_5_by_3
 
 depth_5_by_3:
-	VMOVUPS      (SI), Z15
-	VMOVUPS      64(SI), Z16
-	VMOVUPS.Z    128(SI), K1, Z17
-	VBROADCASTSS (DI), Z18
+	VMOVUPS      (DX)(R11*1), Z15
+	VMOVUPS      64(DX)(R11*1), Z16
+	VMOVUPS.Z    128(DX)(R11*1), K1, Z17
+	VBROADCASTSS (CX), Z18
 	VFMADD231PS  Z15, Z18, Z0
 	VFMADD231PS  Z16, Z18, Z1
 	VFMADD231PS  Z17, Z18, Z2
-	VBROADCASTSS (DI)(CX*1), Z18
+	VBROADCASTSS (CX)(R9*1), Z18
 	VFMADD231PS  Z15, Z18, Z3
 	VFMADD231PS  Z16, Z18, Z4
 	VFMADD231PS  Z17, Z18, Z5
-	VBROADCASTSS (DI)(CX*2), Z18
+	VBROADCASTSS (CX)(R9*2), Z18
 	VFMADD231PS  Z15, Z18, Z6
 	VFMADD231PS  Z16, Z18, Z7
 	VFMADD231PS  Z17, Z18, Z8
-	VBROADCASTSS (R8), Z18
+	VBROADCASTSS (CX)(R10*1), Z18
 	VFMADD231PS  Z15, Z18, Z9
 	VFMADD231PS  Z16, Z18, Z10
 	VFMADD231PS  Z17, Z18, Z11
-	VBROADCASTSS (R8)(CX*1), Z18
+	VBROADCASTSS (CX)(R9*4), Z18
 	VFMADD231PS  Z15, Z18, Z12
 	VFMADD231PS  Z16, Z18, Z13
 	VFMADD231PS  Z17, Z18, Z14
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R11
 	JNZ          depth_5_by_3
-	VBROADCASTSS 160(AX), Z15
+
+after_depth_5_by_3:
+	VBROADCASTSS 176(AX), Z15
 	VMULPS       Z15, Z0, Z0
 	VMULPS       Z15, Z1, Z1
 	VMULPS       Z15, Z2, Z2
@@ -5073,11 +5565,11 @@ depth_5_by_3:
 	VMULPS       Z15, Z13, Z13
 	VMULPS       Z15, Z14, Z14
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_5_by_3
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z15
+	VBROADCASTSS 180(AX), Z15
 	VMOVUPS      (CX), Z16
 	VFMADD231PS  Z16, Z15, Z0
 	VMOVUPS      64(CX), Z16
@@ -5138,7 +5630,7 @@ fresh_5_by_3:
 	VADDPS    Z15, Z14, Z14
 
 unbiased_5_by_3:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_5_by_3
 	VPXORD Z19, Z19, Z19
 	VMAXPS Z0, Z19, Z0
@@ -5183,51 +5675,75 @@ linear_5_by_3:
 	RET
 
 rows_5_fewer_than_3_vectors:
-	CMPQ   DX, $0x02
-	JNE    rows_5_fewer_than_2_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	VPXORD Z8, Z8, Z8
-	VPXORD Z9, Z9, Z9
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
+	CMPQ       DX, $0x02
+	JNE        rows_5_fewer_than_2_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	VPXORD     Z8, Z8, Z8
+	VPXORD     Z9, Z9, Z9
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	MOVQ       64(AX), R11
+	IMULQ      DI, R11
+	ADDQ       R11, DX
+	NEGQ       R11
+	JZ         after_depth_5_by_2
 
 depth_5_by_2:
-	VMOVUPS      (SI), Z10
-	VMOVUPS.Z    64(SI), K1, Z11
-	VBROADCASTSS (DI), Z12
+	VMOVUPS      (DX)(R11*1), Z10
+	VMOVUPS.Z    64(DX)(R11*1), K1, Z11
+	VBROADCASTSS (CX), Z12
 	VFMADD231PS  Z10, Z12, Z0
 	VFMADD231PS  Z11, Z12, Z1
-	VBROADCASTSS (DI)(CX*1), Z12
+	VBROADCASTSS (CX)(R9*1), Z12
 	VFMADD231PS  Z10, Z12, Z2
 	VFMADD231PS  Z11, Z12, Z3
-	VBROADCASTSS (DI)(CX*2), Z12
+	VBROADCASTSS (CX)(R9*2), Z12
 	VFMADD231PS  Z10, Z12, Z4
 	VFMADD231PS  Z11, Z12, Z5
-	VBROADCASTSS (R8), Z12
+	VBROADCASTSS (CX)(R10*1), Z12
 	VFMADD231PS  Z10, Z12, Z6
 	VFMADD231PS  Z11, Z12, Z7
-	VBROADCASTSS (R8)(CX*1), Z12
+	VBROADCASTSS (CX)(R9*4), Z12
 	VFMADD231PS  Z10, Z12, Z8
 	VFMADD231PS  Z11, Z12, Z9
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R11
 	JNZ          depth_5_by_2
-	VBROADCASTSS 160(AX), Z10
+
+after_depth_5_by_2:
+	VBROADCASTSS 176(AX), Z10
 	VMULPS       Z10, Z0, Z0
 	VMULPS       Z10, Z1, Z1
 	VMULPS       Z10, Z2, Z2
@@ -5239,11 +5755,11 @@ depth_5_by_2:
 	VMULPS       Z10, Z8, Z8
 	VMULPS       Z10, Z9, Z9
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_5_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z10
+	VBROADCASTSS 180(AX), Z10
 	VMOVUPS      (CX), Z11
 	VFMADD231PS  Z11, Z10, Z0
 	VMOVUPS.Z    64(CX), K1, Z11
@@ -5288,7 +5804,7 @@ fresh_5_by_2:
 	VADDPS    Z10, Z9, Z9
 
 unbiased_5_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_5_by_2
 	VPXORD Z13, Z13, Z13
 	VMAXPS Z0, Z13, Z0
@@ -5323,49 +5839,68 @@ linear_5_by_2:
 	RET
 
 rows_5_fewer_than_2_vectors:
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	MOVQ       64(AX), R11
+	IMULQ      DI, R11
+	ADDQ       R11, DX
+	NEGQ       R11
+	JZ         after_depth_5_by_1
 
 depth_5_by_1:
-	VMOVUPS.Z    (SI), K1, Z5
-	VBROADCASTSS (DI), Z6
+	VMOVUPS.Z    (DX)(R11*1), K1, Z5
+	VBROADCASTSS (CX), Z6
 	VFMADD231PS  Z5, Z6, Z0
-	VBROADCASTSS (DI)(CX*1), Z6
+	VBROADCASTSS (CX)(R9*1), Z6
 	VFMADD231PS  Z5, Z6, Z1
-	VBROADCASTSS (DI)(CX*2), Z6
+	VBROADCASTSS (CX)(R9*2), Z6
 	VFMADD231PS  Z5, Z6, Z2
-	VBROADCASTSS (R8), Z6
+	VBROADCASTSS (CX)(R10*1), Z6
 	VFMADD231PS  Z5, Z6, Z3
-	VBROADCASTSS (R8)(CX*1), Z6
+	VBROADCASTSS (CX)(R9*4), Z6
 	VFMADD231PS  Z5, Z6, Z4
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R11
 	JNZ          depth_5_by_1
-	VBROADCASTSS 160(AX), Z5
+
+after_depth_5_by_1:
+	VBROADCASTSS 176(AX), Z5
 	VMULPS       Z5, Z0, Z0
 	VMULPS       Z5, Z1, Z1
 	VMULPS       Z5, Z2, Z2
 	VMULPS       Z5, Z3, Z3
 	VMULPS       Z5, Z4, Z4
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_5_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z5
+	VBROADCASTSS 180(AX), Z5
 	VMOVUPS.Z    (CX), K1, Z6
 	VFMADD231PS  Z6, Z5, Z0
 	ADDQ         DX, CX
@@ -5394,7 +5929,7 @@ fresh_5_by_1:
 	VADDPS    Z5, Z4, Z4
 
 unbiased_5_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_5_by_1
 	VPXORD Z7, Z7, Z7
 	VMAXPS Z0, Z7, Z0
@@ -5419,57 +5954,82 @@ linear_5_by_1:
 	RET
 
 fewer_than_5_rows:
-	CMPQ   CX, $0x04
-	JNE    fewer_than_4_rows
-	CMPQ   DX, $0x03
-	JNE    rows_4_fewer_than_3_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	VPXORD Z8, Z8, Z8
-	VPXORD Z9, Z9, Z9
-	VPXORD Z10, Z10, Z10
-	VPXORD Z11, Z11, Z11
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
+	CMPQ       CX, $0x04
+	JNE        fewer_than_4_rows
+	CMPQ       DX, $0x03
+	JNE        rows_4_fewer_than_3_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	VPXORD     Z8, Z8, Z8
+	VPXORD     Z9, Z9, Z9
+	VPXORD     Z10, Z10, Z10
+	VPXORD     Z11, Z11, Z11
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	MOVQ       64(AX), R11
+	IMULQ      DI, R11
+	ADDQ       R11, DX
+	NEGQ       R11
+	JZ         after_depth_4_by_3
 
 depth_4_by_3:
-	VMOVUPS      (SI), Z12
-	VMOVUPS      64(SI), Z13
-	VMOVUPS.Z    128(SI), K1, Z14
-	VBROADCASTSS (DI), Z15
+	VMOVUPS      (DX)(R11*1), Z12
+	VMOVUPS      64(DX)(R11*1), Z13
+	VMOVUPS.Z    128(DX)(R11*1), K1, Z14
+	VBROADCASTSS (CX), Z15
 	VFMADD231PS  Z12, Z15, Z0
 	VFMADD231PS  Z13, Z15, Z1
 	VFMADD231PS  Z14, Z15, Z2
-	VBROADCASTSS (DI)(CX*1), Z15
+	VBROADCASTSS (CX)(R9*1), Z15
 	VFMADD231PS  Z12, Z15, Z3
 	VFMADD231PS  Z13, Z15, Z4
 	VFMADD231PS  Z14, Z15, Z5
-	VBROADCASTSS (DI)(CX*2), Z15
+	VBROADCASTSS (CX)(R9*2), Z15
 	VFMADD231PS  Z12, Z15, Z6
 	VFMADD231PS  Z13, Z15, Z7
 	VFMADD231PS  Z14, Z15, Z8
-	VBROADCASTSS (R8), Z15
+	VBROADCASTSS (CX)(R10*1), Z15
 	VFMADD231PS  Z12, Z15, Z9
 	VFMADD231PS  Z13, Z15, Z10
 	VFMADD231PS  Z14, Z15, Z11
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R11
 	JNZ          depth_4_by_3
-	VBROADCASTSS 160(AX), Z12
+
+after_depth_4_by_3:
+	VBROADCASTSS 176(AX), Z12
 	VMULPS       Z12, Z0, Z0
 	VMULPS       Z12, Z1, Z1
 	VMULPS       Z12, Z2, Z2
@@ -5483,11 +6043,11 @@ depth_4_by_3:
 	VMULPS       Z12, Z10, Z10
 	VMULPS       Z12, Z11, Z11
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_4_by_3
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z12
+	VBROADCASTSS 180(AX), Z12
 	VMOVUPS      (CX), Z13
 	VFMADD231PS  Z13, Z12, Z0
 	VMOVUPS      64(CX), Z13
@@ -5538,7 +6098,7 @@ fresh_4_by_3:
 	VADDPS    Z12, Z11, Z11
 
 unbiased_4_by_3:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_4_by_3
 	VPXORD Z16, Z16, Z16
 	VMAXPS Z0, Z16, Z0
@@ -5576,46 +6136,67 @@ linear_4_by_3:
 	RET
 
 rows_4_fewer_than_3_vectors:
-	CMPQ   DX, $0x02
-	JNE    rows_4_fewer_than_2_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
+	CMPQ       DX, $0x02
+	JNE        rows_4_fewer_than_2_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	MOVQ       64(AX), R11
+	IMULQ      DI, R11
+	ADDQ       R11, DX
+	NEGQ       R11
+	JZ         after_depth_4_by_2
 
 depth_4_by_2:
-	VMOVUPS      (SI), Z8
-	VMOVUPS.Z    64(SI), K1, Z9
-	VBROADCASTSS (DI), Z10
+	VMOVUPS      (DX)(R11*1), Z8
+	VMOVUPS.Z    64(DX)(R11*1), K1, Z9
+	VBROADCASTSS (CX), Z10
 	VFMADD231PS  Z8, Z10, Z0
 	VFMADD231PS  Z9, Z10, Z1
-	VBROADCASTSS (DI)(CX*1), Z10
+	VBROADCASTSS (CX)(R9*1), Z10
 	VFMADD231PS  Z8, Z10, Z2
 	VFMADD231PS  Z9, Z10, Z3
-	VBROADCASTSS (DI)(CX*2), Z10
+	VBROADCASTSS (CX)(R9*2), Z10
 	VFMADD231PS  Z8, Z10, Z4
 	VFMADD231PS  Z9, Z10, Z5
-	VBROADCASTSS (R8), Z10
+	VBROADCASTSS (CX)(R10*1), Z10
 	VFMADD231PS  Z8, Z10, Z6
 	VFMADD231PS  Z9, Z10, Z7
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R11
 	JNZ          depth_4_by_2
-	VBROADCASTSS 160(AX), Z8
+
+after_depth_4_by_2:
+	VBROADCASTSS 176(AX), Z8
 	VMULPS       Z8, Z0, Z0
 	VMULPS       Z8, Z1, Z1
 	VMULPS       Z8, Z2, Z2
@@ -5625,11 +6206,11 @@ depth_4_by_2:
 	VMULPS       Z8, Z6, Z6
 	VMULPS       Z8, Z7, Z7
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_4_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z8
+	VBROADCASTSS 180(AX), Z8
 	VMOVUPS      (CX), Z9
 	VFMADD231PS  Z9, Z8, Z0
 	VMOVUPS.Z    64(CX), K1, Z9
@@ -5667,7 +6248,7 @@ fresh_4_by_2:
 	VADDPS    Z8, Z7, Z7
 
 unbiased_4_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_4_by_2
 	VPXORD Z11, Z11, Z11
 	VMAXPS Z0, Z11, Z0
@@ -5697,45 +6278,62 @@ linear_4_by_2:
 	RET
 
 rows_4_fewer_than_2_vectors:
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	MOVQ       64(AX), R11
+	IMULQ      DI, R11
+	ADDQ       R11, DX
+	NEGQ       R11
+	JZ         after_depth_4_by_1
 
 depth_4_by_1:
-	VMOVUPS.Z    (SI), K1, Z4
-	VBROADCASTSS (DI), Z5
+	VMOVUPS.Z    (DX)(R11*1), K1, Z4
+	VBROADCASTSS (CX), Z5
 	VFMADD231PS  Z4, Z5, Z0
-	VBROADCASTSS (DI)(CX*1), Z5
+	VBROADCASTSS (CX)(R9*1), Z5
 	VFMADD231PS  Z4, Z5, Z1
-	VBROADCASTSS (DI)(CX*2), Z5
+	VBROADCASTSS (CX)(R9*2), Z5
 	VFMADD231PS  Z4, Z5, Z2
-	VBROADCASTSS (R8), Z5
+	VBROADCASTSS (CX)(R10*1), Z5
 	VFMADD231PS  Z4, Z5, Z3
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R11
 	JNZ          depth_4_by_1
-	VBROADCASTSS 160(AX), Z4
+
+after_depth_4_by_1:
+	VBROADCASTSS 176(AX), Z4
 	VMULPS       Z4, Z0, Z0
 	VMULPS       Z4, Z1, Z1
 	VMULPS       Z4, Z2, Z2
 	VMULPS       Z4, Z3, Z3
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_4_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z4
+	VBROADCASTSS 180(AX), Z4
 	VMOVUPS.Z    (CX), K1, Z5
 	VFMADD231PS  Z5, Z4, Z0
 	ADDQ         DX, CX
@@ -5760,7 +6358,7 @@ fresh_4_by_1:
 	VADDPS    Z4, Z3, Z3
 
 unbiased_4_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_4_by_1
 	VPXORD Z6, Z6, Z6
 	VMAXPS Z0, Z6, Z0
@@ -5782,47 +6380,70 @@ linear_4_by_1:
 	RET
 
 fewer_than_4_rows:
-	CMPQ   CX, $0x03
-	JNE    fewer_than_3_rows
-	CMPQ   DX, $0x03
-	JNE    rows_3_fewer_than_3_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	VPXORD Z8, Z8, Z8
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	MOVQ   64(AX), R8
+	CMPQ       CX, $0x03
+	JNE        fewer_than_3_rows
+	CMPQ       DX, $0x03
+	JNE        rows_3_fewer_than_3_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	VPXORD     Z8, Z8, Z8
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	MOVQ       64(AX), R10
+	IMULQ      DI, R10
+	ADDQ       R10, DX
+	NEGQ       R10
+	JZ         after_depth_3_by_3
 
 depth_3_by_3:
-	VMOVUPS      (SI), Z9
-	VMOVUPS      64(SI), Z10
-	VMOVUPS.Z    128(SI), K1, Z11
-	VBROADCASTSS (DI), Z12
+	VMOVUPS      (DX)(R10*1), Z9
+	VMOVUPS      64(DX)(R10*1), Z10
+	VMOVUPS.Z    128(DX)(R10*1), K1, Z11
+	VBROADCASTSS (CX), Z12
 	VFMADD231PS  Z9, Z12, Z0
 	VFMADD231PS  Z10, Z12, Z1
 	VFMADD231PS  Z11, Z12, Z2
-	VBROADCASTSS (DI)(CX*1), Z12
+	VBROADCASTSS (CX)(R9*1), Z12
 	VFMADD231PS  Z9, Z12, Z3
 	VFMADD231PS  Z10, Z12, Z4
 	VFMADD231PS  Z11, Z12, Z5
-	VBROADCASTSS (DI)(CX*2), Z12
+	VBROADCASTSS (CX)(R9*2), Z12
 	VFMADD231PS  Z9, Z12, Z6
 	VFMADD231PS  Z10, Z12, Z7
 	VFMADD231PS  Z11, Z12, Z8
-	ADDQ         DX, DI
-	ADDQ         BX, SI
-	DECQ         R8
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R10
 	JNZ          depth_3_by_3
-	VBROADCASTSS 160(AX), Z9
+
+after_depth_3_by_3:
+	VBROADCASTSS 176(AX), Z9
 	VMULPS       Z9, Z0, Z0
 	VMULPS       Z9, Z1, Z1
 	VMULPS       Z9, Z2, Z2
@@ -5833,11 +6454,11 @@ depth_3_by_3:
 	VMULPS       Z9, Z7, Z7
 	VMULPS       Z9, Z8, Z8
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_3_by_3
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z9
+	VBROADCASTSS 180(AX), Z9
 	VMOVUPS      (CX), Z10
 	VFMADD231PS  Z10, Z9, Z0
 	VMOVUPS      64(CX), Z10
@@ -5878,7 +6499,7 @@ fresh_3_by_3:
 	VADDPS    Z9, Z8, Z8
 
 unbiased_3_by_3:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_3_by_3
 	VPXORD Z13, Z13, Z13
 	VMAXPS Z0, Z13, Z0
@@ -5909,38 +6530,58 @@ linear_3_by_3:
 	RET
 
 rows_3_fewer_than_3_vectors:
-	CMPQ   DX, $0x02
-	JNE    rows_3_fewer_than_2_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	MOVQ   64(AX), R8
+	CMPQ       DX, $0x02
+	JNE        rows_3_fewer_than_2_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	MOVQ       64(AX), R10
+	IMULQ      DI, R10
+	ADDQ       R10, DX
+	NEGQ       R10
+	JZ         after_depth_3_by_2
 
 depth_3_by_2:
-	VMOVUPS      (SI), Z6
-	VMOVUPS.Z    64(SI), K1, Z7
-	VBROADCASTSS (DI), Z8
+	VMOVUPS      (DX)(R10*1), Z6
+	VMOVUPS.Z    64(DX)(R10*1), K1, Z7
+	VBROADCASTSS (CX), Z8
 	VFMADD231PS  Z6, Z8, Z0
 	VFMADD231PS  Z7, Z8, Z1
-	VBROADCASTSS (DI)(CX*1), Z8
+	VBROADCASTSS (CX)(R9*1), Z8
 	VFMADD231PS  Z6, Z8, Z2
 	VFMADD231PS  Z7, Z8, Z3
-	VBROADCASTSS (DI)(CX*2), Z8
+	VBROADCASTSS (CX)(R9*2), Z8
 	VFMADD231PS  Z6, Z8, Z4
 	VFMADD231PS  Z7, Z8, Z5
-	ADDQ         DX, DI
-	ADDQ         BX, SI
-	DECQ         R8
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R10
 	JNZ          depth_3_by_2
-	VBROADCASTSS 160(AX), Z6
+
+after_depth_3_by_2:
+	VBROADCASTSS 176(AX), Z6
 	VMULPS       Z6, Z0, Z0
 	VMULPS       Z6, Z1, Z1
 	VMULPS       Z6, Z2, Z2
@@ -5948,11 +6589,11 @@ depth_3_by_2:
 	VMULPS       Z6, Z4, Z4
 	VMULPS       Z6, Z5, Z5
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_3_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z6
+	VBROADCASTSS 180(AX), Z6
 	VMOVUPS      (CX), Z7
 	VFMADD231PS  Z7, Z6, Z0
 	VMOVUPS.Z    64(CX), K1, Z7
@@ -5983,7 +6624,7 @@ fresh_3_by_2:
 	VADDPS    Z6, Z5, Z5
 
 unbiased_3_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_3_by_2
 	VPXORD Z9, Z9, Z9
 	VMAXPS Z0, Z9, Z0
@@ -6008,38 +6649,55 @@ linear_3_by_2:
 	RET
 
 rows_3_fewer_than_2_vectors:
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	MOVQ   64(AX), R8
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	MOVQ       64(AX), R10
+	IMULQ      DI, R10
+	ADDQ       R10, DX
+	NEGQ       R10
+	JZ         after_depth_3_by_1
 
 depth_3_by_1:
-	VMOVUPS.Z    (SI), K1, Z3
-	VBROADCASTSS (DI), Z4
+	VMOVUPS.Z    (DX)(R10*1), K1, Z3
+	VBROADCASTSS (CX), Z4
 	VFMADD231PS  Z3, Z4, Z0
-	VBROADCASTSS (DI)(CX*1), Z4
+	VBROADCASTSS (CX)(R9*1), Z4
 	VFMADD231PS  Z3, Z4, Z1
-	VBROADCASTSS (DI)(CX*2), Z4
+	VBROADCASTSS (CX)(R9*2), Z4
 	VFMADD231PS  Z3, Z4, Z2
-	ADDQ         DX, DI
-	ADDQ         BX, SI
-	DECQ         R8
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R10
 	JNZ          depth_3_by_1
-	VBROADCASTSS 160(AX), Z3
+
+after_depth_3_by_1:
+	VBROADCASTSS 176(AX), Z3
 	VMULPS       Z3, Z0, Z0
 	VMULPS       Z3, Z1, Z1
 	VMULPS       Z3, Z2, Z2
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_3_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z3
+	VBROADCASTSS 180(AX), Z3
 	VMOVUPS.Z    (CX), K1, Z4
 	VFMADD231PS  Z4, Z3, Z0
 	ADDQ         DX, CX
@@ -6060,7 +6718,7 @@ fresh_3_by_1:
 	VADDPS    Z3, Z2, Z2
 
 unbiased_3_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_3_by_1
 	VPXORD Z5, Z5, Z5
 	VMAXPS Z0, Z5, Z0
@@ -6079,40 +6737,59 @@ linear_3_by_1:
 	RET
 
 fewer_than_3_rows:
-	CMPQ   CX, $0x02
-	JNE    fewer_than_2_rows
-	CMPQ   DX, $0x03
-	JNE    rows_2_fewer_than_3_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	MOVQ   64(AX), R8
+	CMPQ       CX, $0x02
+	JNE        fewer_than_2_rows
+	CMPQ       DX, $0x03
+	JNE        rows_2_fewer_than_3_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	MOVQ       64(AX), R10
+	IMULQ      DI, R10
+	ADDQ       R10, DX
+	NEGQ       R10
+	JZ         after_depth_2_by_3
 
 depth_2_by_3:
-	VMOVUPS      (SI), Z6
-	VMOVUPS      64(SI), Z7
-	VMOVUPS.Z    128(SI), K1, Z8
-	VBROADCASTSS (DI), Z9
+	VMOVUPS      (DX)(R10*1), Z6
+	VMOVUPS      64(DX)(R10*1), Z7
+	VMOVUPS.Z    128(DX)(R10*1), K1, Z8
+	VBROADCASTSS (CX), Z9
 	VFMADD231PS  Z6, Z9, Z0
 	VFMADD231PS  Z7, Z9, Z1
 	VFMADD231PS  Z8, Z9, Z2
-	VBROADCASTSS (DI)(CX*1), Z9
+	VBROADCASTSS (CX)(R9*1), Z9
 	VFMADD231PS  Z6, Z9, Z3
 	VFMADD231PS  Z7, Z9, Z4
 	VFMADD231PS  Z8, Z9, Z5
-	ADDQ         DX, DI
-	ADDQ         BX, SI
-	DECQ         R8
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R10
 	JNZ          depth_2_by_3
-	VBROADCASTSS 160(AX), Z6
+
+after_depth_2_by_3:
+	VBROADCASTSS 176(AX), Z6
 	VMULPS       Z6, Z0, Z0
 	VMULPS       Z6, Z1, Z1
 	VMULPS       Z6, Z2, Z2
@@ -6120,11 +6797,11 @@ depth_2_by_3:
 	VMULPS       Z6, Z4, Z4
 	VMULPS       Z6, Z5, Z5
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_2_by_3
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z6
+	VBROADCASTSS 180(AX), Z6
 	VMOVUPS      (CX), Z7
 	VFMADD231PS  Z7, Z6, Z0
 	VMOVUPS      64(CX), Z7
@@ -6155,7 +6832,7 @@ fresh_2_by_3:
 	VADDPS    Z6, Z5, Z5
 
 unbiased_2_by_3:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_2_by_3
 	VPXORD Z10, Z10, Z10
 	VMAXPS Z0, Z10, Z0
@@ -6179,43 +6856,60 @@ linear_2_by_3:
 	RET
 
 rows_2_fewer_than_3_vectors:
-	CMPQ   DX, $0x02
-	JNE    rows_2_fewer_than_2_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	MOVQ   64(AX), R8
+	CMPQ       DX, $0x02
+	JNE        rows_2_fewer_than_2_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	MOVQ       64(AX), R10
+	IMULQ      DI, R10
+	ADDQ       R10, DX
+	NEGQ       R10
+	JZ         after_depth_2_by_2
 
 depth_2_by_2:
-	VMOVUPS      (SI), Z4
-	VMOVUPS.Z    64(SI), K1, Z5
-	VBROADCASTSS (DI), Z6
+	VMOVUPS      (DX)(R10*1), Z4
+	VMOVUPS.Z    64(DX)(R10*1), K1, Z5
+	VBROADCASTSS (CX), Z6
 	VFMADD231PS  Z4, Z6, Z0
 	VFMADD231PS  Z5, Z6, Z1
-	VBROADCASTSS (DI)(CX*1), Z6
+	VBROADCASTSS (CX)(R9*1), Z6
 	VFMADD231PS  Z4, Z6, Z2
 	VFMADD231PS  Z5, Z6, Z3
-	ADDQ         DX, DI
-	ADDQ         BX, SI
-	DECQ         R8
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R10
 	JNZ          depth_2_by_2
-	VBROADCASTSS 160(AX), Z4
+
+after_depth_2_by_2:
+	VBROADCASTSS 176(AX), Z4
 	VMULPS       Z4, Z0, Z0
 	VMULPS       Z4, Z1, Z1
 	VMULPS       Z4, Z2, Z2
 	VMULPS       Z4, Z3, Z3
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_2_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z4
+	VBROADCASTSS 180(AX), Z4
 	VMOVUPS      (CX), Z5
 	VFMADD231PS  Z5, Z4, Z0
 	VMOVUPS.Z    64(CX), K1, Z5
@@ -6239,7 +6933,7 @@ fresh_2_by_2:
 	VADDPS    Z4, Z3, Z3
 
 unbiased_2_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_2_by_2
 	VPXORD Z7, Z7, Z7
 	VMAXPS Z0, Z7, Z0
@@ -6259,34 +6953,49 @@ linear_2_by_2:
 	RET
 
 rows_2_fewer_than_2_vectors:
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	MOVQ   64(AX), R8
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	MOVQ       64(AX), R10
+	IMULQ      DI, R10
+	ADDQ       R10, DX
+	NEGQ       R10
+	JZ         after_depth_2_by_1
 
 depth_2_by_1:
-	VMOVUPS.Z    (SI), K1, Z2
-	VBROADCASTSS (DI), Z3
+	VMOVUPS.Z    (DX)(R10*1), K1, Z2
+	VBROADCASTSS (CX), Z3
 	VFMADD231PS  Z2, Z3, Z0
-	VBROADCASTSS (DI)(CX*1), Z3
+	VBROADCASTSS (CX)(R9*1), Z3
 	VFMADD231PS  Z2, Z3, Z1
-	ADDQ         DX, DI
-	ADDQ         BX, SI
-	DECQ         R8
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R10
 	JNZ          depth_2_by_1
-	VBROADCASTSS 160(AX), Z2
+
+after_depth_2_by_1:
+	VBROADCASTSS 176(AX), Z2
 	VMULPS       Z2, Z0, Z0
 	VMULPS       Z2, Z1, Z1
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_2_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z2
+	VBROADCASTSS 180(AX), Z2
 	VMOVUPS.Z    (CX), K1, Z3
 	VFMADD231PS  Z3, Z2, Z0
 	ADDQ         DX, CX
@@ -6303,7 +7012,7 @@ fresh_2_by_1:
 	VADDPS    Z2, Z1, Z1
 
 unbiased_2_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_2_by_1
 	VPXORD Z4, Z4, Z4
 	VMAXPS Z0, Z4, Z0
@@ -6319,40 +7028,54 @@ linear_2_by_1:
 	RET
 
 fewer_than_2_rows:
-	CMPQ   DX, $0x03
-	JNE    rows_1_fewer_than_3_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), CX
-	MOVQ   48(AX), DX
-	MOVQ   8(AX), BX
-	MOVQ   (AX), SI
-	MOVQ   64(AX), DI
+	CMPQ       DX, $0x03
+	JNE        rows_1_fewer_than_3_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	MOVQ       64(AX), R9
+	IMULQ      DI, R9
+	ADDQ       R9, DX
+	NEGQ       R9
+	JZ         after_depth_1_by_3
 
 depth_1_by_3:
-	VMOVUPS      (BX), Z3
-	VMOVUPS      64(BX), Z4
-	VMOVUPS.Z    128(BX), K1, Z5
-	VBROADCASTSS (SI), Z6
+	VMOVUPS      (DX)(R9*1), Z3
+	VMOVUPS      64(DX)(R9*1), Z4
+	VMOVUPS.Z    128(DX)(R9*1), K1, Z5
+	VBROADCASTSS (CX), Z6
 	VFMADD231PS  Z3, Z6, Z0
 	VFMADD231PS  Z4, Z6, Z1
 	VFMADD231PS  Z5, Z6, Z2
-	ADDQ         CX, SI
-	ADDQ         DX, BX
-	DECQ         DI
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R9
 	JNZ          depth_1_by_3
-	VBROADCASTSS 160(AX), Z3
+
+after_depth_1_by_3:
+	VBROADCASTSS 176(AX), Z3
 	VMULPS       Z3, Z0, Z0
 	VMULPS       Z3, Z1, Z1
 	VMULPS       Z3, Z2, Z2
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_1_by_3
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z3
+	VBROADCASTSS 180(AX), Z3
 	VMOVUPS      (CX), Z4
 	VFMADD231PS  Z4, Z3, Z0
 	VMOVUPS      64(CX), Z4
@@ -6373,7 +7096,7 @@ fresh_1_by_3:
 	VADDPS    Z3, Z2, Z2
 
 unbiased_1_by_3:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_1_by_3
 	VPXORD Z7, Z7, Z7
 	VMAXPS Z0, Z7, Z0
@@ -6390,36 +7113,49 @@ linear_1_by_3:
 	RET
 
 rows_1_fewer_than_3_vectors:
-	CMPQ   DX, $0x02
-	JNE    rows_1_fewer_than_2_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), CX
-	MOVQ   48(AX), DX
-	MOVQ   8(AX), BX
-	MOVQ   (AX), SI
-	MOVQ   64(AX), DI
+	CMPQ       DX, $0x02
+	JNE        rows_1_fewer_than_2_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	MOVQ       64(AX), R9
+	IMULQ      DI, R9
+	ADDQ       R9, DX
+	NEGQ       R9
+	JZ         after_depth_1_by_2
 
 depth_1_by_2:
-	VMOVUPS      (BX), Z2
-	VMOVUPS.Z    64(BX), K1, Z3
-	VBROADCASTSS (SI), Z4
+	VMOVUPS      (DX)(R9*1), Z2
+	VMOVUPS.Z    64(DX)(R9*1), K1, Z3
+	VBROADCASTSS (CX), Z4
 	VFMADD231PS  Z2, Z4, Z0
 	VFMADD231PS  Z3, Z4, Z1
-	ADDQ         CX, SI
-	ADDQ         DX, BX
-	DECQ         DI
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R9
 	JNZ          depth_1_by_2
-	VBROADCASTSS 160(AX), Z2
+
+after_depth_1_by_2:
+	VBROADCASTSS 176(AX), Z2
 	VMULPS       Z2, Z0, Z0
 	VMULPS       Z2, Z1, Z1
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_1_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z2
+	VBROADCASTSS 180(AX), Z2
 	VMOVUPS      (CX), Z3
 	VFMADD231PS  Z3, Z2, Z0
 	VMOVUPS.Z    64(CX), K1, Z3
@@ -6436,7 +7172,7 @@ fresh_1_by_2:
 	VADDPS    Z2, Z1, Z1
 
 unbiased_1_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_1_by_2
 	VPXORD Z5, Z5, Z5
 	VMAXPS Z0, Z5, Z0
@@ -6451,30 +7187,42 @@ linear_1_by_2:
 	RET
 
 rows_1_fewer_than_2_vectors:
-	VPXORD Z0, Z0, Z0
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), CX
-	MOVQ   48(AX), DX
-	MOVQ   8(AX), BX
-	MOVQ   (AX), SI
-	MOVQ   64(AX), DI
+	VPXORD     Z0, Z0, Z0
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	MOVQ       64(AX), R9
+	IMULQ      DI, R9
+	ADDQ       R9, DX
+	NEGQ       R9
+	JZ         after_depth_1_by_1
 
 depth_1_by_1:
-	VMOVUPS.Z    (BX), K1, Z1
-	VBROADCASTSS (SI), Z2
+	VMOVUPS.Z    (DX)(R9*1), K1, Z1
+	VBROADCASTSS (CX), Z2
 	VFMADD231PS  Z1, Z2, Z0
-	ADDQ         CX, SI
-	ADDQ         DX, BX
-	DECQ         DI
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R9
 	JNZ          depth_1_by_1
-	VBROADCASTSS 160(AX), Z1
+
+after_depth_1_by_1:
+	VBROADCASTSS 176(AX), Z1
 	VMULPS       Z1, Z0, Z0
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_1_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z1
+	VBROADCASTSS 180(AX), Z1
 	VMOVUPS.Z    (CX), K1, Z2
 	VFMADD231PS  Z2, Z1, Z0
 	ADDQ         DX, CX
@@ -6487,7 +7235,7 @@ fresh_1_by_1:
 	VADDPS    Z1, Z0, Z0
 
 unbiased_1_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_1_by_1
 	VPXORD Z3, Z3, Z3
 	VMAXPS Z0, Z3, Z0
@@ -6554,22 +7302,26 @@ four:
 	VZEROUPPER
 	RET
 
-// func copyRowsAVX512(dst *float32, src *float32, dstStep int, srcStep int, rows int)
+// func copyRowsAVX512(dst *float32, src *float32, dstStep int, srcStep int, rows int, vectors int)
 // Requires: AVX, AVX512F
-TEXT ·copyRowsAVX512(SB), NOSPLIT, $0-40
-	MOVQ dst+0(FP), AX
-	MOVQ src+8(FP), CX
-	MOVQ dstStep+16(FP), DX
-	MOVQ srcStep+24(FP), BX
-	MOVQ rows+32(FP), SI
+TEXT ·copyRowsAVX512(SB), NOSPLIT, $0-48
+	MOVQ   dst+0(FP), AX
+	MOVQ   src+8(FP), CX
+	MOVQ   dstStep+16(FP), DX
+	MOVQ   srcStep+24(FP), BX
+	MOVQ   rows+32(FP), SI
+	MOVQ   vectors+40(FP), DI
+	IMUL3Q $0x10, DI, DI
 
 row:
-	VMOVUPS (CX), Z0
-	VMOVUPS Z0, (AX)
-	VMOVUPS 64(CX), Z0
-	VMOVUPS Z0, 64(AX)
-	VMOVUPS 128(CX), Z0
-	VMOVUPS Z0, 128(AX)
+	XORQ R8, R8
+
+vector:
+	VMOVUPS (CX)(R8*4), Z0
+	VMOVUPS Z0, (AX)(R8*4)
+	ADDQ    $0x10, R8
+	CMPQ    R8, DI
+	JB      vector
 	ADDQ    BX, CX
 	ADDQ    DX, AX
 	DECQ    SI
@@ -6577,112 +7329,136 @@ row:
 	VZEROUPPER
 	RET
 
-// func prefetchRowsAVX512(src uintptr, step int, rows int)
-// Requires: MMX+
-TEXT ·prefetchRowsAVX512(SB), NOSPLIT, $0-24
-	MOVQ src+0(FP), AX
-	MOVQ step+8(FP), CX
-	MOVQ rows+16(FP), DX
-
-row:
-	PREFETCHT1 63(AX)
-	PREFETCHT1 127(AX)
-	PREFETCHT1 191(AX)
-	ADDQ       CX, AX
-	DECQ       DX
-	JNZ        row
-	RET
-
 // func tileBFloat16(t *byte)
-// Requires: AVX, AVX512F, AVX512VNNI
+// Requires: AVX, AVX512F, AVX512VNNI, MMX+
 TEXT ·tileBFloat16(SB), NOSPLIT, $0-8
-	MOVQ   t+0(FP), AX
-	MOVL   96(AX), CX
-	KMOVW  CX, K1
-	MOVQ   80(AX), CX
-	MOVQ   88(AX), DX
-	CMPQ   CX, $0x08
-	JNE    fewer_than_8_rows
-	CMPQ   DX, $0x03
-	JNE    rows_8_fewer_than_3_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	VPXORD Z8, Z8, Z8
-	VPXORD Z9, Z9, Z9
-	VPXORD Z10, Z10, Z10
-	VPXORD Z11, Z11, Z11
-	VPXORD Z12, Z12, Z12
-	VPXORD Z13, Z13, Z13
-	VPXORD Z14, Z14, Z14
-	VPXORD Z15, Z15, Z15
-	VPXORD Z16, Z16, Z16
-	VPXORD Z17, Z17, Z17
-	VPXORD Z18, Z18, Z18
-	VPXORD Z19, Z19, Z19
-	VPXORD Z20, Z20, Z20
-	VPXORD Z21, Z21, Z21
-	VPXORD Z22, Z22, Z22
-	VPXORD Z23, Z23, Z23
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	LEAQ   (R8)(CX*2), R9
-	ADDQ   CX, R9
-	MOVQ   64(AX), R10
+	MOVQ       t+0(FP), AX
+	MOVL       112(AX), CX
+	KMOVW      CX, K1
+	MOVQ       80(AX), CX
+	MOVQ       88(AX), DX
+	CMPQ       CX, $0x08
+	JNE        fewer_than_8_rows
+	CMPQ       DX, $0x03
+	JNE        rows_8_fewer_than_3_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	VPXORD     Z8, Z8, Z8
+	VPXORD     Z9, Z9, Z9
+	VPXORD     Z10, Z10, Z10
+	VPXORD     Z11, Z11, Z11
+	VPXORD     Z12, Z12, Z12
+	VPXORD     Z13, Z13, Z13
+	VPXORD     Z14, Z14, Z14
+	VPXORD     Z15, Z15, Z15
+	VPXORD     Z16, Z16, Z16
+	VPXORD     Z17, Z17, Z17
+	VPXORD     Z18, Z18, Z18
+	VPXORD     Z19, Z19, Z19
+	VPXORD     Z20, Z20, Z20
+	VPXORD     Z21, Z21, Z21
+	VPXORD     Z22, Z22, Z22
+	VPXORD     Z23, Z23, Z23
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	IMUL3Q     $0x05, 32(AX), R11
+	IMUL3Q     $0x07, 32(AX), R12
+	MOVQ       64(AX), R13
+	IMULQ      DI, R13
+	ADDQ       R13, DX
+	NEGQ       R13
+	JZ         after_depth_8_by_3
 
 depth_8_by_3:
-	VMOVUPS      (SI), Z24
-	VMOVUPS      64(SI), Z25
-	VMOVUPS.Z    128(SI), K1, Z26
-	VBROADCASTSS (DI), Z27
+	VMOVUPS      (DX)(R13*1), Z24
+	VMOVUPS      64(DX)(R13*1), Z25
+	VMOVUPS.Z    128(DX)(R13*1), K1, Z26
+	VBROADCASTSS (CX), Z27
 	LONG $0x40269262; WORD $0xc052 // VDPBF16PS Z24, Z27, Z0
 	LONG $0x40269262; WORD $0xc952 // VDPBF16PS Z25, Z27, Z1
 	LONG $0x40269262; WORD $0xd252 // VDPBF16PS Z26, Z27, Z2
-	VBROADCASTSS (DI)(CX*1), Z27
+	VBROADCASTSS (CX)(R9*1), Z27
 	LONG $0x40269262; WORD $0xd852 // VDPBF16PS Z24, Z27, Z3
 	LONG $0x40269262; WORD $0xe152 // VDPBF16PS Z25, Z27, Z4
 	LONG $0x40269262; WORD $0xea52 // VDPBF16PS Z26, Z27, Z5
-	VBROADCASTSS (DI)(CX*2), Z27
+	VBROADCASTSS (CX)(R9*2), Z27
 	LONG $0x40269262; WORD $0xf052 // VDPBF16PS Z24, Z27, Z6
 	LONG $0x40269262; WORD $0xf952 // VDPBF16PS Z25, Z27, Z7
 	LONG $0x40261262; WORD $0xc252 // VDPBF16PS Z26, Z27, Z8
-	VBROADCASTSS (R8), Z27
+	VBROADCASTSS (CX)(R10*1), Z27
 	LONG $0x40261262; WORD $0xc852 // VDPBF16PS Z24, Z27, Z9
 	LONG $0x40261262; WORD $0xd152 // VDPBF16PS Z25, Z27, Z10
 	LONG $0x40261262; WORD $0xda52 // VDPBF16PS Z26, Z27, Z11
-	VBROADCASTSS (R8)(CX*1), Z27
+	VBROADCASTSS (CX)(R9*4), Z27
 	LONG $0x40261262; WORD $0xe052 // VDPBF16PS Z24, Z27, Z12
 	LONG $0x40261262; WORD $0xe952 // VDPBF16PS Z25, Z27, Z13
 	LONG $0x40261262; WORD $0xf252 // VDPBF16PS Z26, Z27, Z14
-	VBROADCASTSS (R8)(CX*2), Z27
+	VBROADCASTSS (CX)(R11*1), Z27
 	LONG $0x40261262; WORD $0xf852 // VDPBF16PS Z24, Z27, Z15
 	LONG $0x40268262; WORD $0xc152 // VDPBF16PS Z25, Z27, Z16
 	LONG $0x40268262; WORD $0xca52 // VDPBF16PS Z26, Z27, Z17
-	VBROADCASTSS (R9), Z27
+	VBROADCASTSS (CX)(R10*2), Z27
 	LONG $0x40268262; WORD $0xd052 // VDPBF16PS Z24, Z27, Z18
 	LONG $0x40268262; WORD $0xd952 // VDPBF16PS Z25, Z27, Z19
 	LONG $0x40268262; WORD $0xe252 // VDPBF16PS Z26, Z27, Z20
-	VBROADCASTSS (R9)(CX*1), Z27
+	VBROADCASTSS (CX)(R12*1), Z27
 	LONG $0x40268262; WORD $0xe852 // VDPBF16PS Z24, Z27, Z21
 	LONG $0x40268262; WORD $0xf152 // VDPBF16PS Z25, Z27, Z22
 	LONG $0x40268262; WORD $0xfa52 // VDPBF16PS Z26, Z27, Z23
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         DX, R9
-	ADDQ         BX, SI
-	DECQ         R10
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R13
 	JNZ          depth_8_by_3
-	VBROADCASTSS 160(AX), Z24
+
+after_depth_8_by_3:
+	VBROADCASTSS 176(AX), Z24
 	VMULPS       Z24, Z0, Z0
 	VMULPS       Z24, Z1, Z1
 	VMULPS       Z24, Z2, Z2
@@ -6708,11 +7484,11 @@ depth_8_by_3:
 	VMULPS       Z24, Z22, Z22
 	VMULPS       Z24, Z23, Z23
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_8_by_3
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z24
+	VBROADCASTSS 180(AX), Z24
 	VMOVUPS      (CX), Z25
 	VFMADD231PS  Z25, Z24, Z0
 	VMOVUPS      64(CX), Z25
@@ -6803,7 +7579,7 @@ fresh_8_by_3:
 	VADDPS    Z24, Z23, Z23
 
 unbiased_8_by_3:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_8_by_3
 	VPXORD Z28, Z28, Z28
 	VMAXPS Z0, Z28, Z0
@@ -6869,69 +7645,101 @@ linear_8_by_3:
 	RET
 
 rows_8_fewer_than_3_vectors:
-	CMPQ   DX, $0x02
-	JNE    rows_8_fewer_than_2_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	VPXORD Z8, Z8, Z8
-	VPXORD Z9, Z9, Z9
-	VPXORD Z10, Z10, Z10
-	VPXORD Z11, Z11, Z11
-	VPXORD Z12, Z12, Z12
-	VPXORD Z13, Z13, Z13
-	VPXORD Z14, Z14, Z14
-	VPXORD Z15, Z15, Z15
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	LEAQ   (R8)(CX*2), R9
-	ADDQ   CX, R9
-	MOVQ   64(AX), R10
+	CMPQ       DX, $0x02
+	JNE        rows_8_fewer_than_2_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	VPXORD     Z8, Z8, Z8
+	VPXORD     Z9, Z9, Z9
+	VPXORD     Z10, Z10, Z10
+	VPXORD     Z11, Z11, Z11
+	VPXORD     Z12, Z12, Z12
+	VPXORD     Z13, Z13, Z13
+	VPXORD     Z14, Z14, Z14
+	VPXORD     Z15, Z15, Z15
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	IMUL3Q     $0x05, 32(AX), R11
+	IMUL3Q     $0x07, 32(AX), R12
+	MOVQ       64(AX), R13
+	IMULQ      DI, R13
+	ADDQ       R13, DX
+	NEGQ       R13
+	JZ         after_depth_8_by_2
 
 depth_8_by_2:
-	VMOVUPS      (SI), Z16
-	VMOVUPS.Z    64(SI), K1, Z17
-	VBROADCASTSS (DI), Z18
+	VMOVUPS      (DX)(R13*1), Z16
+	VMOVUPS.Z    64(DX)(R13*1), K1, Z17
+	VBROADCASTSS (CX), Z18
 	LONG $0x406eb262; WORD $0xc052 // VDPBF16PS Z16, Z18, Z0
 	LONG $0x406eb262; WORD $0xc952 // VDPBF16PS Z17, Z18, Z1
-	VBROADCASTSS (DI)(CX*1), Z18
+	VBROADCASTSS (CX)(R9*1), Z18
 	LONG $0x406eb262; WORD $0xd052 // VDPBF16PS Z16, Z18, Z2
 	LONG $0x406eb262; WORD $0xd952 // VDPBF16PS Z17, Z18, Z3
-	VBROADCASTSS (DI)(CX*2), Z18
+	VBROADCASTSS (CX)(R9*2), Z18
 	LONG $0x406eb262; WORD $0xe052 // VDPBF16PS Z16, Z18, Z4
 	LONG $0x406eb262; WORD $0xe952 // VDPBF16PS Z17, Z18, Z5
-	VBROADCASTSS (R8), Z18
+	VBROADCASTSS (CX)(R10*1), Z18
 	LONG $0x406eb262; WORD $0xf052 // VDPBF16PS Z16, Z18, Z6
 	LONG $0x406eb262; WORD $0xf952 // VDPBF16PS Z17, Z18, Z7
-	VBROADCASTSS (R8)(CX*1), Z18
+	VBROADCASTSS (CX)(R9*4), Z18
 	LONG $0x406e3262; WORD $0xc052 // VDPBF16PS Z16, Z18, Z8
 	LONG $0x406e3262; WORD $0xc952 // VDPBF16PS Z17, Z18, Z9
-	VBROADCASTSS (R8)(CX*2), Z18
+	VBROADCASTSS (CX)(R11*1), Z18
 	LONG $0x406e3262; WORD $0xd052 // VDPBF16PS Z16, Z18, Z10
 	LONG $0x406e3262; WORD $0xd952 // VDPBF16PS Z17, Z18, Z11
-	VBROADCASTSS (R9), Z18
+	VBROADCASTSS (CX)(R10*2), Z18
 	LONG $0x406e3262; WORD $0xe052 // VDPBF16PS Z16, Z18, Z12
 	LONG $0x406e3262; WORD $0xe952 // VDPBF16PS Z17, Z18, Z13
-	VBROADCASTSS (R9)(CX*1), Z18
+	VBROADCASTSS (CX)(R12*1), Z18
 	LONG $0x406e3262; WORD $0xf052 // VDPBF16PS Z16, Z18, Z14
 	LONG $0x406e3262; WORD $0xf952 // VDPBF16PS Z17, Z18, Z15
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         DX, R9
-	ADDQ         BX, SI
-	DECQ         R10
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R13
 	JNZ          depth_8_by_2
-	VBROADCASTSS 160(AX), Z16
+
+after_depth_8_by_2:
+	VBROADCASTSS 176(AX), Z16
 	VMULPS       Z16, Z0, Z0
 	VMULPS       Z16, Z1, Z1
 	VMULPS       Z16, Z2, Z2
@@ -6949,11 +7757,11 @@ depth_8_by_2:
 	VMULPS       Z16, Z14, Z14
 	VMULPS       Z16, Z15, Z15
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_8_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z16
+	VBROADCASTSS 180(AX), Z16
 	VMOVUPS      (CX), Z17
 	VFMADD231PS  Z17, Z16, Z0
 	VMOVUPS.Z    64(CX), K1, Z17
@@ -7019,7 +7827,7 @@ fresh_8_by_2:
 	VADDPS    Z16, Z15, Z15
 
 unbiased_8_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_8_by_2
 	VPXORD Z19, Z19, Z19
 	VMAXPS Z0, Z19, Z0
@@ -7069,50 +7877,74 @@ linear_8_by_2:
 	RET
 
 rows_8_fewer_than_2_vectors:
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	LEAQ   (R8)(CX*2), R9
-	ADDQ   CX, R9
-	MOVQ   64(AX), R10
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	IMUL3Q     $0x05, 32(AX), R11
+	IMUL3Q     $0x07, 32(AX), R12
+	MOVQ       64(AX), R13
+	IMULQ      DI, R13
+	ADDQ       R13, DX
+	NEGQ       R13
+	JZ         after_depth_8_by_1
 
 depth_8_by_1:
-	VMOVUPS.Z    (SI), K1, Z8
-	VBROADCASTSS (DI), Z9
+	VMOVUPS.Z    (DX)(R13*1), K1, Z8
+	VBROADCASTSS (CX), Z9
 	LONG $0x4836d262; WORD $0xc052 // VDPBF16PS Z8, Z9, Z0
-	VBROADCASTSS (DI)(CX*1), Z9
+	VBROADCASTSS (CX)(R9*1), Z9
 	LONG $0x4836d262; WORD $0xc852 // VDPBF16PS Z8, Z9, Z1
-	VBROADCASTSS (DI)(CX*2), Z9
+	VBROADCASTSS (CX)(R9*2), Z9
 	LONG $0x4836d262; WORD $0xd052 // VDPBF16PS Z8, Z9, Z2
-	VBROADCASTSS (R8), Z9
+	VBROADCASTSS (CX)(R10*1), Z9
 	LONG $0x4836d262; WORD $0xd852 // VDPBF16PS Z8, Z9, Z3
-	VBROADCASTSS (R8)(CX*1), Z9
+	VBROADCASTSS (CX)(R9*4), Z9
 	LONG $0x4836d262; WORD $0xe052 // VDPBF16PS Z8, Z9, Z4
-	VBROADCASTSS (R8)(CX*2), Z9
+	VBROADCASTSS (CX)(R11*1), Z9
 	LONG $0x4836d262; WORD $0xe852 // VDPBF16PS Z8, Z9, Z5
-	VBROADCASTSS (R9), Z9
+	VBROADCASTSS (CX)(R10*2), Z9
 	LONG $0x4836d262; WORD $0xf052 // VDPBF16PS Z8, Z9, Z6
-	VBROADCASTSS (R9)(CX*1), Z9
+	VBROADCASTSS (CX)(R12*1), Z9
 	LONG $0x4836d262; WORD $0xf852 // VDPBF16PS Z8, Z9, Z7
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         DX, R9
-	ADDQ         BX, SI
-	DECQ         R10
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R13
 	JNZ          depth_8_by_1
-	VBROADCASTSS 160(AX), Z8
+
+after_depth_8_by_1:
+	VBROADCASTSS 176(AX), Z8
 	VMULPS       Z8, Z0, Z0
 	VMULPS       Z8, Z1, Z1
 	VMULPS       Z8, Z2, Z2
@@ -7122,11 +7954,11 @@ depth_8_by_1:
 	VMULPS       Z8, Z6, Z6
 	VMULPS       Z8, Z7, Z7
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_8_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z8
+	VBROADCASTSS 180(AX), Z8
 	VMOVUPS.Z    (CX), K1, Z9
 	VFMADD231PS  Z9, Z8, Z0
 	ADDQ         DX, CX
@@ -7167,7 +7999,7 @@ fresh_8_by_1:
 	VADDPS    Z8, Z7, Z7
 
 unbiased_8_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_8_by_1
 	VPXORD Z10, Z10, Z10
 	VMAXPS Z0, Z10, Z0
@@ -7201,81 +8033,116 @@ linear_8_by_1:
 	RET
 
 fewer_than_8_rows:
-	CMPQ   CX, $0x07
-	JNE    fewer_than_7_rows
-	CMPQ   DX, $0x03
-	JNE    rows_7_fewer_than_3_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	VPXORD Z8, Z8, Z8
-	VPXORD Z9, Z9, Z9
-	VPXORD Z10, Z10, Z10
-	VPXORD Z11, Z11, Z11
-	VPXORD Z12, Z12, Z12
-	VPXORD Z13, Z13, Z13
-	VPXORD Z14, Z14, Z14
-	VPXORD Z15, Z15, Z15
-	VPXORD Z16, Z16, Z16
-	VPXORD Z17, Z17, Z17
-	VPXORD Z18, Z18, Z18
-	VPXORD Z19, Z19, Z19
-	VPXORD Z20, Z20, Z20
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	LEAQ   (R8)(CX*2), R9
-	ADDQ   CX, R9
-	MOVQ   64(AX), R10
+	CMPQ       CX, $0x07
+	JNE        fewer_than_7_rows
+	CMPQ       DX, $0x03
+	JNE        rows_7_fewer_than_3_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	VPXORD     Z8, Z8, Z8
+	VPXORD     Z9, Z9, Z9
+	VPXORD     Z10, Z10, Z10
+	VPXORD     Z11, Z11, Z11
+	VPXORD     Z12, Z12, Z12
+	VPXORD     Z13, Z13, Z13
+	VPXORD     Z14, Z14, Z14
+	VPXORD     Z15, Z15, Z15
+	VPXORD     Z16, Z16, Z16
+	VPXORD     Z17, Z17, Z17
+	VPXORD     Z18, Z18, Z18
+	VPXORD     Z19, Z19, Z19
+	VPXORD     Z20, Z20, Z20
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	IMUL3Q     $0x05, 32(AX), R11
+	MOVQ       64(AX), R12
+	IMULQ      DI, R12
+	ADDQ       R12, DX
+	NEGQ       R12
+	JZ         after_depth_7_by_3
 
 depth_7_by_3:
-	VMOVUPS      (SI), Z21
-	VMOVUPS      64(SI), Z22
-	VMOVUPS.Z    128(SI), K1, Z23
-	VBROADCASTSS (DI), Z24
+	VMOVUPS      (DX)(R12*1), Z21
+	VMOVUPS      64(DX)(R12*1), Z22
+	VMOVUPS.Z    128(DX)(R12*1), K1, Z23
+	VBROADCASTSS (CX), Z24
 	LONG $0x403eb262; WORD $0xc552 // VDPBF16PS Z21, Z24, Z0
 	LONG $0x403eb262; WORD $0xce52 // VDPBF16PS Z22, Z24, Z1
 	LONG $0x403eb262; WORD $0xd752 // VDPBF16PS Z23, Z24, Z2
-	VBROADCASTSS (DI)(CX*1), Z24
+	VBROADCASTSS (CX)(R9*1), Z24
 	LONG $0x403eb262; WORD $0xdd52 // VDPBF16PS Z21, Z24, Z3
 	LONG $0x403eb262; WORD $0xe652 // VDPBF16PS Z22, Z24, Z4
 	LONG $0x403eb262; WORD $0xef52 // VDPBF16PS Z23, Z24, Z5
-	VBROADCASTSS (DI)(CX*2), Z24
+	VBROADCASTSS (CX)(R9*2), Z24
 	LONG $0x403eb262; WORD $0xf552 // VDPBF16PS Z21, Z24, Z6
 	LONG $0x403eb262; WORD $0xfe52 // VDPBF16PS Z22, Z24, Z7
 	LONG $0x403e3262; WORD $0xc752 // VDPBF16PS Z23, Z24, Z8
-	VBROADCASTSS (R8), Z24
+	VBROADCASTSS (CX)(R10*1), Z24
 	LONG $0x403e3262; WORD $0xcd52 // VDPBF16PS Z21, Z24, Z9
 	LONG $0x403e3262; WORD $0xd652 // VDPBF16PS Z22, Z24, Z10
 	LONG $0x403e3262; WORD $0xdf52 // VDPBF16PS Z23, Z24, Z11
-	VBROADCASTSS (R8)(CX*1), Z24
+	VBROADCASTSS (CX)(R9*4), Z24
 	LONG $0x403e3262; WORD $0xe552 // VDPBF16PS Z21, Z24, Z12
 	LONG $0x403e3262; WORD $0xee52 // VDPBF16PS Z22, Z24, Z13
 	LONG $0x403e3262; WORD $0xf752 // VDPBF16PS Z23, Z24, Z14
-	VBROADCASTSS (R8)(CX*2), Z24
+	VBROADCASTSS (CX)(R11*1), Z24
 	LONG $0x403e3262; WORD $0xfd52 // VDPBF16PS Z21, Z24, Z15
 	LONG $0x403ea262; WORD $0xc652 // VDPBF16PS Z22, Z24, Z16
 	LONG $0x403ea262; WORD $0xcf52 // VDPBF16PS Z23, Z24, Z17
-	VBROADCASTSS (R9), Z24
+	VBROADCASTSS (CX)(R10*2), Z24
 	LONG $0x403ea262; WORD $0xd552 // VDPBF16PS Z21, Z24, Z18
 	LONG $0x403ea262; WORD $0xde52 // VDPBF16PS Z22, Z24, Z19
 	LONG $0x403ea262; WORD $0xe752 // VDPBF16PS Z23, Z24, Z20
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         DX, R9
-	ADDQ         BX, SI
-	DECQ         R10
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R12
 	JNZ          depth_7_by_3
-	VBROADCASTSS 160(AX), Z21
+
+after_depth_7_by_3:
+	VBROADCASTSS 176(AX), Z21
 	VMULPS       Z21, Z0, Z0
 	VMULPS       Z21, Z1, Z1
 	VMULPS       Z21, Z2, Z2
@@ -7298,11 +8165,11 @@ depth_7_by_3:
 	VMULPS       Z21, Z19, Z19
 	VMULPS       Z21, Z20, Z20
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_7_by_3
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z21
+	VBROADCASTSS 180(AX), Z21
 	VMOVUPS      (CX), Z22
 	VFMADD231PS  Z22, Z21, Z0
 	VMOVUPS      64(CX), Z22
@@ -7383,7 +8250,7 @@ fresh_7_by_3:
 	VADDPS    Z21, Z20, Z20
 
 unbiased_7_by_3:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_7_by_3
 	VPXORD Z25, Z25, Z25
 	VMAXPS Z0, Z25, Z0
@@ -7442,64 +8309,92 @@ linear_7_by_3:
 	RET
 
 rows_7_fewer_than_3_vectors:
-	CMPQ   DX, $0x02
-	JNE    rows_7_fewer_than_2_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	VPXORD Z8, Z8, Z8
-	VPXORD Z9, Z9, Z9
-	VPXORD Z10, Z10, Z10
-	VPXORD Z11, Z11, Z11
-	VPXORD Z12, Z12, Z12
-	VPXORD Z13, Z13, Z13
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	LEAQ   (R8)(CX*2), R9
-	ADDQ   CX, R9
-	MOVQ   64(AX), R10
+	CMPQ       DX, $0x02
+	JNE        rows_7_fewer_than_2_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	VPXORD     Z8, Z8, Z8
+	VPXORD     Z9, Z9, Z9
+	VPXORD     Z10, Z10, Z10
+	VPXORD     Z11, Z11, Z11
+	VPXORD     Z12, Z12, Z12
+	VPXORD     Z13, Z13, Z13
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	IMUL3Q     $0x05, 32(AX), R11
+	MOVQ       64(AX), R12
+	IMULQ      DI, R12
+	ADDQ       R12, DX
+	NEGQ       R12
+	JZ         after_depth_7_by_2
 
 depth_7_by_2:
-	VMOVUPS      (SI), Z14
-	VMOVUPS.Z    64(SI), K1, Z15
-	VBROADCASTSS (DI), Z16
+	VMOVUPS      (DX)(R12*1), Z14
+	VMOVUPS.Z    64(DX)(R12*1), K1, Z15
+	VBROADCASTSS (CX), Z16
 	LONG $0x407ed262; WORD $0xc652 // VDPBF16PS Z14, Z16, Z0
 	LONG $0x407ed262; WORD $0xcf52 // VDPBF16PS Z15, Z16, Z1
-	VBROADCASTSS (DI)(CX*1), Z16
+	VBROADCASTSS (CX)(R9*1), Z16
 	LONG $0x407ed262; WORD $0xd652 // VDPBF16PS Z14, Z16, Z2
 	LONG $0x407ed262; WORD $0xdf52 // VDPBF16PS Z15, Z16, Z3
-	VBROADCASTSS (DI)(CX*2), Z16
+	VBROADCASTSS (CX)(R9*2), Z16
 	LONG $0x407ed262; WORD $0xe652 // VDPBF16PS Z14, Z16, Z4
 	LONG $0x407ed262; WORD $0xef52 // VDPBF16PS Z15, Z16, Z5
-	VBROADCASTSS (R8), Z16
+	VBROADCASTSS (CX)(R10*1), Z16
 	LONG $0x407ed262; WORD $0xf652 // VDPBF16PS Z14, Z16, Z6
 	LONG $0x407ed262; WORD $0xff52 // VDPBF16PS Z15, Z16, Z7
-	VBROADCASTSS (R8)(CX*1), Z16
+	VBROADCASTSS (CX)(R9*4), Z16
 	LONG $0x407e5262; WORD $0xc652 // VDPBF16PS Z14, Z16, Z8
 	LONG $0x407e5262; WORD $0xcf52 // VDPBF16PS Z15, Z16, Z9
-	VBROADCASTSS (R8)(CX*2), Z16
+	VBROADCASTSS (CX)(R11*1), Z16
 	LONG $0x407e5262; WORD $0xd652 // VDPBF16PS Z14, Z16, Z10
 	LONG $0x407e5262; WORD $0xdf52 // VDPBF16PS Z15, Z16, Z11
-	VBROADCASTSS (R9), Z16
+	VBROADCASTSS (CX)(R10*2), Z16
 	LONG $0x407e5262; WORD $0xe652 // VDPBF16PS Z14, Z16, Z12
 	LONG $0x407e5262; WORD $0xef52 // VDPBF16PS Z15, Z16, Z13
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         DX, R9
-	ADDQ         BX, SI
-	DECQ         R10
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R12
 	JNZ          depth_7_by_2
-	VBROADCASTSS 160(AX), Z14
+
+after_depth_7_by_2:
+	VBROADCASTSS 176(AX), Z14
 	VMULPS       Z14, Z0, Z0
 	VMULPS       Z14, Z1, Z1
 	VMULPS       Z14, Z2, Z2
@@ -7515,11 +8410,11 @@ depth_7_by_2:
 	VMULPS       Z14, Z12, Z12
 	VMULPS       Z14, Z13, Z13
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_7_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z14
+	VBROADCASTSS 180(AX), Z14
 	VMOVUPS      (CX), Z15
 	VFMADD231PS  Z15, Z14, Z0
 	VMOVUPS.Z    64(CX), K1, Z15
@@ -7578,7 +8473,7 @@ fresh_7_by_2:
 	VADDPS    Z14, Z13, Z13
 
 unbiased_7_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_7_by_2
 	VPXORD Z17, Z17, Z17
 	VMAXPS Z0, Z17, Z0
@@ -7623,47 +8518,68 @@ linear_7_by_2:
 	RET
 
 rows_7_fewer_than_2_vectors:
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	LEAQ   (R8)(CX*2), R9
-	ADDQ   CX, R9
-	MOVQ   64(AX), R10
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	IMUL3Q     $0x05, 32(AX), R11
+	MOVQ       64(AX), R12
+	IMULQ      DI, R12
+	ADDQ       R12, DX
+	NEGQ       R12
+	JZ         after_depth_7_by_1
 
 depth_7_by_1:
-	VMOVUPS.Z    (SI), K1, Z7
-	VBROADCASTSS (DI), Z8
+	VMOVUPS.Z    (DX)(R12*1), K1, Z7
+	VBROADCASTSS (CX), Z8
 	LONG $0x483ef262; WORD $0xc752 // VDPBF16PS Z7, Z8, Z0
-	VBROADCASTSS (DI)(CX*1), Z8
+	VBROADCASTSS (CX)(R9*1), Z8
 	LONG $0x483ef262; WORD $0xcf52 // VDPBF16PS Z7, Z8, Z1
-	VBROADCASTSS (DI)(CX*2), Z8
+	VBROADCASTSS (CX)(R9*2), Z8
 	LONG $0x483ef262; WORD $0xd752 // VDPBF16PS Z7, Z8, Z2
-	VBROADCASTSS (R8), Z8
+	VBROADCASTSS (CX)(R10*1), Z8
 	LONG $0x483ef262; WORD $0xdf52 // VDPBF16PS Z7, Z8, Z3
-	VBROADCASTSS (R8)(CX*1), Z8
+	VBROADCASTSS (CX)(R9*4), Z8
 	LONG $0x483ef262; WORD $0xe752 // VDPBF16PS Z7, Z8, Z4
-	VBROADCASTSS (R8)(CX*2), Z8
+	VBROADCASTSS (CX)(R11*1), Z8
 	LONG $0x483ef262; WORD $0xef52 // VDPBF16PS Z7, Z8, Z5
-	VBROADCASTSS (R9), Z8
+	VBROADCASTSS (CX)(R10*2), Z8
 	LONG $0x483ef262; WORD $0xf752 // VDPBF16PS Z7, Z8, Z6
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         DX, R9
-	ADDQ         BX, SI
-	DECQ         R10
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R12
 	JNZ          depth_7_by_1
-	VBROADCASTSS 160(AX), Z7
+
+after_depth_7_by_1:
+	VBROADCASTSS 176(AX), Z7
 	VMULPS       Z7, Z0, Z0
 	VMULPS       Z7, Z1, Z1
 	VMULPS       Z7, Z2, Z2
@@ -7672,11 +8588,11 @@ depth_7_by_1:
 	VMULPS       Z7, Z5, Z5
 	VMULPS       Z7, Z6, Z6
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_7_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z7
+	VBROADCASTSS 180(AX), Z7
 	VMOVUPS.Z    (CX), K1, Z8
 	VFMADD231PS  Z8, Z7, Z0
 	ADDQ         DX, CX
@@ -7713,7 +8629,7 @@ fresh_7_by_1:
 	VADDPS    Z7, Z6, Z6
 
 unbiased_7_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_7_by_1
 	VPXORD Z9, Z9, Z9
 	VMAXPS Z0, Z9, Z0
@@ -7744,71 +8660,105 @@ linear_7_by_1:
 	RET
 
 fewer_than_7_rows:
-	CMPQ   CX, $0x06
-	JNE    fewer_than_6_rows
-	CMPQ   DX, $0x03
-	JNE    rows_6_fewer_than_3_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	VPXORD Z8, Z8, Z8
-	VPXORD Z9, Z9, Z9
-	VPXORD Z10, Z10, Z10
-	VPXORD Z11, Z11, Z11
-	VPXORD Z12, Z12, Z12
-	VPXORD Z13, Z13, Z13
-	VPXORD Z14, Z14, Z14
-	VPXORD Z15, Z15, Z15
-	VPXORD Z16, Z16, Z16
-	VPXORD Z17, Z17, Z17
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
+	CMPQ       CX, $0x06
+	JNE        fewer_than_6_rows
+	CMPQ       DX, $0x03
+	JNE        rows_6_fewer_than_3_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	VPXORD     Z8, Z8, Z8
+	VPXORD     Z9, Z9, Z9
+	VPXORD     Z10, Z10, Z10
+	VPXORD     Z11, Z11, Z11
+	VPXORD     Z12, Z12, Z12
+	VPXORD     Z13, Z13, Z13
+	VPXORD     Z14, Z14, Z14
+	VPXORD     Z15, Z15, Z15
+	VPXORD     Z16, Z16, Z16
+	VPXORD     Z17, Z17, Z17
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	IMUL3Q     $0x05, 32(AX), R11
+	MOVQ       64(AX), R12
+	IMULQ      DI, R12
+	ADDQ       R12, DX
+	NEGQ       R12
+	JZ         after_depth_6_by_3
 
 depth_6_by_3:
-	VMOVUPS      (SI), Z18
-	VMOVUPS      64(SI), Z19
-	VMOVUPS.Z    128(SI), K1, Z20
-	VBROADCASTSS (DI), Z21
+	VMOVUPS      (DX)(R12*1), Z18
+	VMOVUPS      64(DX)(R12*1), Z19
+	VMOVUPS.Z    128(DX)(R12*1), K1, Z20
+	VBROADCASTSS (CX), Z21
 	LONG $0x4056b262; WORD $0xc252 // VDPBF16PS Z18, Z21, Z0
 	LONG $0x4056b262; WORD $0xcb52 // VDPBF16PS Z19, Z21, Z1
 	LONG $0x4056b262; WORD $0xd452 // VDPBF16PS Z20, Z21, Z2
-	VBROADCASTSS (DI)(CX*1), Z21
+	VBROADCASTSS (CX)(R9*1), Z21
 	LONG $0x4056b262; WORD $0xda52 // VDPBF16PS Z18, Z21, Z3
 	LONG $0x4056b262; WORD $0xe352 // VDPBF16PS Z19, Z21, Z4
 	LONG $0x4056b262; WORD $0xec52 // VDPBF16PS Z20, Z21, Z5
-	VBROADCASTSS (DI)(CX*2), Z21
+	VBROADCASTSS (CX)(R9*2), Z21
 	LONG $0x4056b262; WORD $0xf252 // VDPBF16PS Z18, Z21, Z6
 	LONG $0x4056b262; WORD $0xfb52 // VDPBF16PS Z19, Z21, Z7
 	LONG $0x40563262; WORD $0xc452 // VDPBF16PS Z20, Z21, Z8
-	VBROADCASTSS (R8), Z21
+	VBROADCASTSS (CX)(R10*1), Z21
 	LONG $0x40563262; WORD $0xca52 // VDPBF16PS Z18, Z21, Z9
 	LONG $0x40563262; WORD $0xd352 // VDPBF16PS Z19, Z21, Z10
 	LONG $0x40563262; WORD $0xdc52 // VDPBF16PS Z20, Z21, Z11
-	VBROADCASTSS (R8)(CX*1), Z21
+	VBROADCASTSS (CX)(R9*4), Z21
 	LONG $0x40563262; WORD $0xe252 // VDPBF16PS Z18, Z21, Z12
 	LONG $0x40563262; WORD $0xeb52 // VDPBF16PS Z19, Z21, Z13
 	LONG $0x40563262; WORD $0xf452 // VDPBF16PS Z20, Z21, Z14
-	VBROADCASTSS (R8)(CX*2), Z21
+	VBROADCASTSS (CX)(R11*1), Z21
 	LONG $0x40563262; WORD $0xfa52 // VDPBF16PS Z18, Z21, Z15
 	LONG $0x4056a262; WORD $0xc352 // VDPBF16PS Z19, Z21, Z16
 	LONG $0x4056a262; WORD $0xcc52 // VDPBF16PS Z20, Z21, Z17
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R12
 	JNZ          depth_6_by_3
-	VBROADCASTSS 160(AX), Z18
+
+after_depth_6_by_3:
+	VBROADCASTSS 176(AX), Z18
 	VMULPS       Z18, Z0, Z0
 	VMULPS       Z18, Z1, Z1
 	VMULPS       Z18, Z2, Z2
@@ -7828,11 +8778,11 @@ depth_6_by_3:
 	VMULPS       Z18, Z16, Z16
 	VMULPS       Z18, Z17, Z17
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_6_by_3
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z18
+	VBROADCASTSS 180(AX), Z18
 	VMOVUPS      (CX), Z19
 	VFMADD231PS  Z19, Z18, Z0
 	VMOVUPS      64(CX), Z19
@@ -7903,7 +8853,7 @@ fresh_6_by_3:
 	VADDPS    Z18, Z17, Z17
 
 unbiased_6_by_3:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_6_by_3
 	VPXORD Z22, Z22, Z22
 	VMAXPS Z0, Z22, Z0
@@ -7955,56 +8905,84 @@ linear_6_by_3:
 	RET
 
 rows_6_fewer_than_3_vectors:
-	CMPQ   DX, $0x02
-	JNE    rows_6_fewer_than_2_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	VPXORD Z8, Z8, Z8
-	VPXORD Z9, Z9, Z9
-	VPXORD Z10, Z10, Z10
-	VPXORD Z11, Z11, Z11
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
+	CMPQ       DX, $0x02
+	JNE        rows_6_fewer_than_2_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	VPXORD     Z8, Z8, Z8
+	VPXORD     Z9, Z9, Z9
+	VPXORD     Z10, Z10, Z10
+	VPXORD     Z11, Z11, Z11
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	IMUL3Q     $0x05, 32(AX), R11
+	MOVQ       64(AX), R12
+	IMULQ      DI, R12
+	ADDQ       R12, DX
+	NEGQ       R12
+	JZ         after_depth_6_by_2
 
 depth_6_by_2:
-	VMOVUPS      (SI), Z12
-	VMOVUPS.Z    64(SI), K1, Z13
-	VBROADCASTSS (DI), Z14
+	VMOVUPS      (DX)(R12*1), Z12
+	VMOVUPS.Z    64(DX)(R12*1), K1, Z13
+	VBROADCASTSS (CX), Z14
 	LONG $0x480ed262; WORD $0xc452 // VDPBF16PS Z12, Z14, Z0
 	LONG $0x480ed262; WORD $0xcd52 // VDPBF16PS Z13, Z14, Z1
-	VBROADCASTSS (DI)(CX*1), Z14
+	VBROADCASTSS (CX)(R9*1), Z14
 	LONG $0x480ed262; WORD $0xd452 // VDPBF16PS Z12, Z14, Z2
 	LONG $0x480ed262; WORD $0xdd52 // VDPBF16PS Z13, Z14, Z3
-	VBROADCASTSS (DI)(CX*2), Z14
+	VBROADCASTSS (CX)(R9*2), Z14
 	LONG $0x480ed262; WORD $0xe452 // VDPBF16PS Z12, Z14, Z4
 	LONG $0x480ed262; WORD $0xed52 // VDPBF16PS Z13, Z14, Z5
-	VBROADCASTSS (R8), Z14
+	VBROADCASTSS (CX)(R10*1), Z14
 	LONG $0x480ed262; WORD $0xf452 // VDPBF16PS Z12, Z14, Z6
 	LONG $0x480ed262; WORD $0xfd52 // VDPBF16PS Z13, Z14, Z7
-	VBROADCASTSS (R8)(CX*1), Z14
+	VBROADCASTSS (CX)(R9*4), Z14
 	LONG $0x480e5262; WORD $0xc452 // VDPBF16PS Z12, Z14, Z8
 	LONG $0x480e5262; WORD $0xcd52 // VDPBF16PS Z13, Z14, Z9
-	VBROADCASTSS (R8)(CX*2), Z14
+	VBROADCASTSS (CX)(R11*1), Z14
 	LONG $0x480e5262; WORD $0xd452 // VDPBF16PS Z12, Z14, Z10
 	LONG $0x480e5262; WORD $0xdd52 // VDPBF16PS Z13, Z14, Z11
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R12
 	JNZ          depth_6_by_2
-	VBROADCASTSS 160(AX), Z12
+
+after_depth_6_by_2:
+	VBROADCASTSS 176(AX), Z12
 	VMULPS       Z12, Z0, Z0
 	VMULPS       Z12, Z1, Z1
 	VMULPS       Z12, Z2, Z2
@@ -8018,11 +8996,11 @@ depth_6_by_2:
 	VMULPS       Z12, Z10, Z10
 	VMULPS       Z12, Z11, Z11
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_6_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z12
+	VBROADCASTSS 180(AX), Z12
 	VMOVUPS      (CX), Z13
 	VFMADD231PS  Z13, Z12, Z0
 	VMOVUPS.Z    64(CX), K1, Z13
@@ -8074,7 +9052,7 @@ fresh_6_by_2:
 	VADDPS    Z12, Z11, Z11
 
 unbiased_6_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_6_by_2
 	VPXORD Z15, Z15, Z15
 	VMAXPS Z0, Z15, Z0
@@ -8114,41 +9092,63 @@ linear_6_by_2:
 	RET
 
 rows_6_fewer_than_2_vectors:
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	IMUL3Q     $0x05, 32(AX), R11
+	MOVQ       64(AX), R12
+	IMULQ      DI, R12
+	ADDQ       R12, DX
+	NEGQ       R12
+	JZ         after_depth_6_by_1
 
 depth_6_by_1:
-	VMOVUPS.Z    (SI), K1, Z6
-	VBROADCASTSS (DI), Z7
+	VMOVUPS.Z    (DX)(R12*1), K1, Z6
+	VBROADCASTSS (CX), Z7
 	LONG $0x4846f262; WORD $0xc652 // VDPBF16PS Z6, Z7, Z0
-	VBROADCASTSS (DI)(CX*1), Z7
+	VBROADCASTSS (CX)(R9*1), Z7
 	LONG $0x4846f262; WORD $0xce52 // VDPBF16PS Z6, Z7, Z1
-	VBROADCASTSS (DI)(CX*2), Z7
+	VBROADCASTSS (CX)(R9*2), Z7
 	LONG $0x4846f262; WORD $0xd652 // VDPBF16PS Z6, Z7, Z2
-	VBROADCASTSS (R8), Z7
+	VBROADCASTSS (CX)(R10*1), Z7
 	LONG $0x4846f262; WORD $0xde52 // VDPBF16PS Z6, Z7, Z3
-	VBROADCASTSS (R8)(CX*1), Z7
+	VBROADCASTSS (CX)(R9*4), Z7
 	LONG $0x4846f262; WORD $0xe652 // VDPBF16PS Z6, Z7, Z4
-	VBROADCASTSS (R8)(CX*2), Z7
+	VBROADCASTSS (CX)(R11*1), Z7
 	LONG $0x4846f262; WORD $0xee52 // VDPBF16PS Z6, Z7, Z5
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R12
 	JNZ          depth_6_by_1
-	VBROADCASTSS 160(AX), Z6
+
+after_depth_6_by_1:
+	VBROADCASTSS 176(AX), Z6
 	VMULPS       Z6, Z0, Z0
 	VMULPS       Z6, Z1, Z1
 	VMULPS       Z6, Z2, Z2
@@ -8156,11 +9156,11 @@ depth_6_by_1:
 	VMULPS       Z6, Z4, Z4
 	VMULPS       Z6, Z5, Z5
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_6_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z6
+	VBROADCASTSS 180(AX), Z6
 	VMOVUPS.Z    (CX), K1, Z7
 	VFMADD231PS  Z7, Z6, Z0
 	ADDQ         DX, CX
@@ -8193,7 +9193,7 @@ fresh_6_by_1:
 	VADDPS    Z6, Z5, Z5
 
 unbiased_6_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_6_by_1
 	VPXORD Z8, Z8, Z8
 	VMAXPS Z0, Z8, Z0
@@ -8221,64 +9221,93 @@ linear_6_by_1:
 	RET
 
 fewer_than_6_rows:
-	CMPQ   CX, $0x05
-	JNE    fewer_than_5_rows
-	CMPQ   DX, $0x03
-	JNE    rows_5_fewer_than_3_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	VPXORD Z8, Z8, Z8
-	VPXORD Z9, Z9, Z9
-	VPXORD Z10, Z10, Z10
-	VPXORD Z11, Z11, Z11
-	VPXORD Z12, Z12, Z12
-	VPXORD Z13, Z13, Z13
-	VPXORD Z14, Z14, Z14
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
+	CMPQ       CX, $0x05
+	JNE        fewer_than_5_rows
+	CMPQ       DX, $0x03
+	JNE        rows_5_fewer_than_3_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	VPXORD     Z8, Z8, Z8
+	VPXORD     Z9, Z9, Z9
+	VPXORD     Z10, Z10, Z10
+	VPXORD     Z11, Z11, Z11
+	VPXORD     Z12, Z12, Z12
+	VPXORD     Z13, Z13, Z13
+	VPXORD     Z14, Z14, Z14
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	MOVQ       64(AX), R11
+	IMULQ      DI, R11
+	ADDQ       R11, DX
+	NEGQ       R11
+	JZ         after_depth_5_by_3
 
 depth_5_by_3:
-	VMOVUPS      (SI), Z15
-	VMOVUPS      64(SI), Z16
-	VMOVUPS.Z    128(SI), K1, Z17
-	VBROADCASTSS (DI), Z18
+	VMOVUPS      (DX)(R11*1), Z15
+	VMOVUPS      64(DX)(R11*1), Z16
+	VMOVUPS.Z    128(DX)(R11*1), K1, Z17
+	VBROADCASTSS (CX), Z18
 	LONG $0x406ed262; WORD $0xc752 // VDPBF16PS Z15, Z18, Z0
 	LONG $0x406eb262; WORD $0xc852 // VDPBF16PS Z16, Z18, Z1
 	LONG $0x406eb262; WORD $0xd152 // VDPBF16PS Z17, Z18, Z2
-	VBROADCASTSS (DI)(CX*1), Z18
+	VBROADCASTSS (CX)(R9*1), Z18
 	LONG $0x406ed262; WORD $0xdf52 // VDPBF16PS Z15, Z18, Z3
 	LONG $0x406eb262; WORD $0xe052 // VDPBF16PS Z16, Z18, Z4
 	LONG $0x406eb262; WORD $0xe952 // VDPBF16PS Z17, Z18, Z5
-	VBROADCASTSS (DI)(CX*2), Z18
+	VBROADCASTSS (CX)(R9*2), Z18
 	LONG $0x406ed262; WORD $0xf752 // VDPBF16PS Z15, Z18, Z6
 	LONG $0x406eb262; WORD $0xf852 // VDPBF16PS Z16, Z18, Z7
 	LONG $0x406e3262; WORD $0xc152 // VDPBF16PS Z17, Z18, Z8
-	VBROADCASTSS (R8), Z18
+	VBROADCASTSS (CX)(R10*1), Z18
 	LONG $0x406e5262; WORD $0xcf52 // VDPBF16PS Z15, Z18, Z9
 	LONG $0x406e3262; WORD $0xd052 // VDPBF16PS Z16, Z18, Z10
 	LONG $0x406e3262; WORD $0xd952 // VDPBF16PS Z17, Z18, Z11
-	VBROADCASTSS (R8)(CX*1), Z18
+	VBROADCASTSS (CX)(R9*4), Z18
 	LONG $0x406e5262; WORD $0xe752 // VDPBF16PS Z15, Z18, Z12
 	LONG $0x406e3262; WORD $0xe852 // VDPBF16PS Z16, Z18, Z13
 	LONG $0x406e3262; WORD $0xf152 // VDPBF16PS Z17, Z18, Z14
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R11
 	JNZ          depth_5_by_3
-	VBROADCASTSS 160(AX), Z15
+
+after_depth_5_by_3:
+	VBROADCASTSS 176(AX), Z15
 	VMULPS       Z15, Z0, Z0
 	VMULPS       Z15, Z1, Z1
 	VMULPS       Z15, Z2, Z2
@@ -8295,11 +9324,11 @@ depth_5_by_3:
 	VMULPS       Z15, Z13, Z13
 	VMULPS       Z15, Z14, Z14
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_5_by_3
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z15
+	VBROADCASTSS 180(AX), Z15
 	VMOVUPS      (CX), Z16
 	VFMADD231PS  Z16, Z15, Z0
 	VMOVUPS      64(CX), Z16
@@ -8360,7 +9389,7 @@ fresh_5_by_3:
 	VADDPS    Z15, Z14, Z14
 
 unbiased_5_by_3:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_5_by_3
 	VPXORD Z19, Z19, Z19
 	VMAXPS Z0, Z19, Z0
@@ -8405,51 +9434,75 @@ linear_5_by_3:
 	RET
 
 rows_5_fewer_than_3_vectors:
-	CMPQ   DX, $0x02
-	JNE    rows_5_fewer_than_2_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	VPXORD Z8, Z8, Z8
-	VPXORD Z9, Z9, Z9
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
+	CMPQ       DX, $0x02
+	JNE        rows_5_fewer_than_2_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	VPXORD     Z8, Z8, Z8
+	VPXORD     Z9, Z9, Z9
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	MOVQ       64(AX), R11
+	IMULQ      DI, R11
+	ADDQ       R11, DX
+	NEGQ       R11
+	JZ         after_depth_5_by_2
 
 depth_5_by_2:
-	VMOVUPS      (SI), Z10
-	VMOVUPS.Z    64(SI), K1, Z11
-	VBROADCASTSS (DI), Z12
+	VMOVUPS      (DX)(R11*1), Z10
+	VMOVUPS.Z    64(DX)(R11*1), K1, Z11
+	VBROADCASTSS (CX), Z12
 	LONG $0x481ed262; WORD $0xc252 // VDPBF16PS Z10, Z12, Z0
 	LONG $0x481ed262; WORD $0xcb52 // VDPBF16PS Z11, Z12, Z1
-	VBROADCASTSS (DI)(CX*1), Z12
+	VBROADCASTSS (CX)(R9*1), Z12
 	LONG $0x481ed262; WORD $0xd252 // VDPBF16PS Z10, Z12, Z2
 	LONG $0x481ed262; WORD $0xdb52 // VDPBF16PS Z11, Z12, Z3
-	VBROADCASTSS (DI)(CX*2), Z12
+	VBROADCASTSS (CX)(R9*2), Z12
 	LONG $0x481ed262; WORD $0xe252 // VDPBF16PS Z10, Z12, Z4
 	LONG $0x481ed262; WORD $0xeb52 // VDPBF16PS Z11, Z12, Z5
-	VBROADCASTSS (R8), Z12
+	VBROADCASTSS (CX)(R10*1), Z12
 	LONG $0x481ed262; WORD $0xf252 // VDPBF16PS Z10, Z12, Z6
 	LONG $0x481ed262; WORD $0xfb52 // VDPBF16PS Z11, Z12, Z7
-	VBROADCASTSS (R8)(CX*1), Z12
+	VBROADCASTSS (CX)(R9*4), Z12
 	LONG $0x481e5262; WORD $0xc252 // VDPBF16PS Z10, Z12, Z8
 	LONG $0x481e5262; WORD $0xcb52 // VDPBF16PS Z11, Z12, Z9
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R11
 	JNZ          depth_5_by_2
-	VBROADCASTSS 160(AX), Z10
+
+after_depth_5_by_2:
+	VBROADCASTSS 176(AX), Z10
 	VMULPS       Z10, Z0, Z0
 	VMULPS       Z10, Z1, Z1
 	VMULPS       Z10, Z2, Z2
@@ -8461,11 +9514,11 @@ depth_5_by_2:
 	VMULPS       Z10, Z8, Z8
 	VMULPS       Z10, Z9, Z9
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_5_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z10
+	VBROADCASTSS 180(AX), Z10
 	VMOVUPS      (CX), Z11
 	VFMADD231PS  Z11, Z10, Z0
 	VMOVUPS.Z    64(CX), K1, Z11
@@ -8510,7 +9563,7 @@ fresh_5_by_2:
 	VADDPS    Z10, Z9, Z9
 
 unbiased_5_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_5_by_2
 	VPXORD Z13, Z13, Z13
 	VMAXPS Z0, Z13, Z0
@@ -8545,49 +9598,68 @@ linear_5_by_2:
 	RET
 
 rows_5_fewer_than_2_vectors:
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	MOVQ       64(AX), R11
+	IMULQ      DI, R11
+	ADDQ       R11, DX
+	NEGQ       R11
+	JZ         after_depth_5_by_1
 
 depth_5_by_1:
-	VMOVUPS.Z    (SI), K1, Z5
-	VBROADCASTSS (DI), Z6
+	VMOVUPS.Z    (DX)(R11*1), K1, Z5
+	VBROADCASTSS (CX), Z6
 	LONG $0x484ef262; WORD $0xc552 // VDPBF16PS Z5, Z6, Z0
-	VBROADCASTSS (DI)(CX*1), Z6
+	VBROADCASTSS (CX)(R9*1), Z6
 	LONG $0x484ef262; WORD $0xcd52 // VDPBF16PS Z5, Z6, Z1
-	VBROADCASTSS (DI)(CX*2), Z6
+	VBROADCASTSS (CX)(R9*2), Z6
 	LONG $0x484ef262; WORD $0xd552 // VDPBF16PS Z5, Z6, Z2
-	VBROADCASTSS (R8), Z6
+	VBROADCASTSS (CX)(R10*1), Z6
 	LONG $0x484ef262; WORD $0xdd52 // VDPBF16PS Z5, Z6, Z3
-	VBROADCASTSS (R8)(CX*1), Z6
+	VBROADCASTSS (CX)(R9*4), Z6
 	LONG $0x484ef262; WORD $0xe552 // VDPBF16PS Z5, Z6, Z4
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R11
 	JNZ          depth_5_by_1
-	VBROADCASTSS 160(AX), Z5
+
+after_depth_5_by_1:
+	VBROADCASTSS 176(AX), Z5
 	VMULPS       Z5, Z0, Z0
 	VMULPS       Z5, Z1, Z1
 	VMULPS       Z5, Z2, Z2
 	VMULPS       Z5, Z3, Z3
 	VMULPS       Z5, Z4, Z4
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_5_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z5
+	VBROADCASTSS 180(AX), Z5
 	VMOVUPS.Z    (CX), K1, Z6
 	VFMADD231PS  Z6, Z5, Z0
 	ADDQ         DX, CX
@@ -8616,7 +9688,7 @@ fresh_5_by_1:
 	VADDPS    Z5, Z4, Z4
 
 unbiased_5_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_5_by_1
 	VPXORD Z7, Z7, Z7
 	VMAXPS Z0, Z7, Z0
@@ -8641,57 +9713,82 @@ linear_5_by_1:
 	RET
 
 fewer_than_5_rows:
-	CMPQ   CX, $0x04
-	JNE    fewer_than_4_rows
-	CMPQ   DX, $0x03
-	JNE    rows_4_fewer_than_3_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	VPXORD Z8, Z8, Z8
-	VPXORD Z9, Z9, Z9
-	VPXORD Z10, Z10, Z10
-	VPXORD Z11, Z11, Z11
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
+	CMPQ       CX, $0x04
+	JNE        fewer_than_4_rows
+	CMPQ       DX, $0x03
+	JNE        rows_4_fewer_than_3_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	VPXORD     Z8, Z8, Z8
+	VPXORD     Z9, Z9, Z9
+	VPXORD     Z10, Z10, Z10
+	VPXORD     Z11, Z11, Z11
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	MOVQ       64(AX), R11
+	IMULQ      DI, R11
+	ADDQ       R11, DX
+	NEGQ       R11
+	JZ         after_depth_4_by_3
 
 depth_4_by_3:
-	VMOVUPS      (SI), Z12
-	VMOVUPS      64(SI), Z13
-	VMOVUPS.Z    128(SI), K1, Z14
-	VBROADCASTSS (DI), Z15
+	VMOVUPS      (DX)(R11*1), Z12
+	VMOVUPS      64(DX)(R11*1), Z13
+	VMOVUPS.Z    128(DX)(R11*1), K1, Z14
+	VBROADCASTSS (CX), Z15
 	LONG $0x4806d262; WORD $0xc452 // VDPBF16PS Z12, Z15, Z0
 	LONG $0x4806d262; WORD $0xcd52 // VDPBF16PS Z13, Z15, Z1
 	LONG $0x4806d262; WORD $0xd652 // VDPBF16PS Z14, Z15, Z2
-	VBROADCASTSS (DI)(CX*1), Z15
+	VBROADCASTSS (CX)(R9*1), Z15
 	LONG $0x4806d262; WORD $0xdc52 // VDPBF16PS Z12, Z15, Z3
 	LONG $0x4806d262; WORD $0xe552 // VDPBF16PS Z13, Z15, Z4
 	LONG $0x4806d262; WORD $0xee52 // VDPBF16PS Z14, Z15, Z5
-	VBROADCASTSS (DI)(CX*2), Z15
+	VBROADCASTSS (CX)(R9*2), Z15
 	LONG $0x4806d262; WORD $0xf452 // VDPBF16PS Z12, Z15, Z6
 	LONG $0x4806d262; WORD $0xfd52 // VDPBF16PS Z13, Z15, Z7
 	LONG $0x48065262; WORD $0xc652 // VDPBF16PS Z14, Z15, Z8
-	VBROADCASTSS (R8), Z15
+	VBROADCASTSS (CX)(R10*1), Z15
 	LONG $0x48065262; WORD $0xcc52 // VDPBF16PS Z12, Z15, Z9
 	LONG $0x48065262; WORD $0xd552 // VDPBF16PS Z13, Z15, Z10
 	LONG $0x48065262; WORD $0xde52 // VDPBF16PS Z14, Z15, Z11
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R11
 	JNZ          depth_4_by_3
-	VBROADCASTSS 160(AX), Z12
+
+after_depth_4_by_3:
+	VBROADCASTSS 176(AX), Z12
 	VMULPS       Z12, Z0, Z0
 	VMULPS       Z12, Z1, Z1
 	VMULPS       Z12, Z2, Z2
@@ -8705,11 +9802,11 @@ depth_4_by_3:
 	VMULPS       Z12, Z10, Z10
 	VMULPS       Z12, Z11, Z11
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_4_by_3
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z12
+	VBROADCASTSS 180(AX), Z12
 	VMOVUPS      (CX), Z13
 	VFMADD231PS  Z13, Z12, Z0
 	VMOVUPS      64(CX), Z13
@@ -8760,7 +9857,7 @@ fresh_4_by_3:
 	VADDPS    Z12, Z11, Z11
 
 unbiased_4_by_3:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_4_by_3
 	VPXORD Z16, Z16, Z16
 	VMAXPS Z0, Z16, Z0
@@ -8798,46 +9895,67 @@ linear_4_by_3:
 	RET
 
 rows_4_fewer_than_3_vectors:
-	CMPQ   DX, $0x02
-	JNE    rows_4_fewer_than_2_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
+	CMPQ       DX, $0x02
+	JNE        rows_4_fewer_than_2_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	MOVQ       64(AX), R11
+	IMULQ      DI, R11
+	ADDQ       R11, DX
+	NEGQ       R11
+	JZ         after_depth_4_by_2
 
 depth_4_by_2:
-	VMOVUPS      (SI), Z8
-	VMOVUPS.Z    64(SI), K1, Z9
-	VBROADCASTSS (DI), Z10
+	VMOVUPS      (DX)(R11*1), Z8
+	VMOVUPS.Z    64(DX)(R11*1), K1, Z9
+	VBROADCASTSS (CX), Z10
 	LONG $0x482ed262; WORD $0xc052 // VDPBF16PS Z8, Z10, Z0
 	LONG $0x482ed262; WORD $0xc952 // VDPBF16PS Z9, Z10, Z1
-	VBROADCASTSS (DI)(CX*1), Z10
+	VBROADCASTSS (CX)(R9*1), Z10
 	LONG $0x482ed262; WORD $0xd052 // VDPBF16PS Z8, Z10, Z2
 	LONG $0x482ed262; WORD $0xd952 // VDPBF16PS Z9, Z10, Z3
-	VBROADCASTSS (DI)(CX*2), Z10
+	VBROADCASTSS (CX)(R9*2), Z10
 	LONG $0x482ed262; WORD $0xe052 // VDPBF16PS Z8, Z10, Z4
 	LONG $0x482ed262; WORD $0xe952 // VDPBF16PS Z9, Z10, Z5
-	VBROADCASTSS (R8), Z10
+	VBROADCASTSS (CX)(R10*1), Z10
 	LONG $0x482ed262; WORD $0xf052 // VDPBF16PS Z8, Z10, Z6
 	LONG $0x482ed262; WORD $0xf952 // VDPBF16PS Z9, Z10, Z7
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R11
 	JNZ          depth_4_by_2
-	VBROADCASTSS 160(AX), Z8
+
+after_depth_4_by_2:
+	VBROADCASTSS 176(AX), Z8
 	VMULPS       Z8, Z0, Z0
 	VMULPS       Z8, Z1, Z1
 	VMULPS       Z8, Z2, Z2
@@ -8847,11 +9965,11 @@ depth_4_by_2:
 	VMULPS       Z8, Z6, Z6
 	VMULPS       Z8, Z7, Z7
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_4_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z8
+	VBROADCASTSS 180(AX), Z8
 	VMOVUPS      (CX), Z9
 	VFMADD231PS  Z9, Z8, Z0
 	VMOVUPS.Z    64(CX), K1, Z9
@@ -8889,7 +10007,7 @@ fresh_4_by_2:
 	VADDPS    Z8, Z7, Z7
 
 unbiased_4_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_4_by_2
 	VPXORD Z11, Z11, Z11
 	VMAXPS Z0, Z11, Z0
@@ -8919,45 +10037,62 @@ linear_4_by_2:
 	RET
 
 rows_4_fewer_than_2_vectors:
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	LEAQ   (DI)(CX*2), R8
-	ADDQ   CX, R8
-	MOVQ   64(AX), R9
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	IMUL3Q     $0x03, 32(AX), R10
+	MOVQ       64(AX), R11
+	IMULQ      DI, R11
+	ADDQ       R11, DX
+	NEGQ       R11
+	JZ         after_depth_4_by_1
 
 depth_4_by_1:
-	VMOVUPS.Z    (SI), K1, Z4
-	VBROADCASTSS (DI), Z5
+	VMOVUPS.Z    (DX)(R11*1), K1, Z4
+	VBROADCASTSS (CX), Z5
 	LONG $0x4856f262; WORD $0xc452 // VDPBF16PS Z4, Z5, Z0
-	VBROADCASTSS (DI)(CX*1), Z5
+	VBROADCASTSS (CX)(R9*1), Z5
 	LONG $0x4856f262; WORD $0xcc52 // VDPBF16PS Z4, Z5, Z1
-	VBROADCASTSS (DI)(CX*2), Z5
+	VBROADCASTSS (CX)(R9*2), Z5
 	LONG $0x4856f262; WORD $0xd452 // VDPBF16PS Z4, Z5, Z2
-	VBROADCASTSS (R8), Z5
+	VBROADCASTSS (CX)(R10*1), Z5
 	LONG $0x4856f262; WORD $0xdc52 // VDPBF16PS Z4, Z5, Z3
-	ADDQ         DX, DI
-	ADDQ         DX, R8
-	ADDQ         BX, SI
-	DECQ         R9
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R11
 	JNZ          depth_4_by_1
-	VBROADCASTSS 160(AX), Z4
+
+after_depth_4_by_1:
+	VBROADCASTSS 176(AX), Z4
 	VMULPS       Z4, Z0, Z0
 	VMULPS       Z4, Z1, Z1
 	VMULPS       Z4, Z2, Z2
 	VMULPS       Z4, Z3, Z3
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_4_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z4
+	VBROADCASTSS 180(AX), Z4
 	VMOVUPS.Z    (CX), K1, Z5
 	VFMADD231PS  Z5, Z4, Z0
 	ADDQ         DX, CX
@@ -8982,7 +10117,7 @@ fresh_4_by_1:
 	VADDPS    Z4, Z3, Z3
 
 unbiased_4_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_4_by_1
 	VPXORD Z6, Z6, Z6
 	VMAXPS Z0, Z6, Z0
@@ -9004,47 +10139,70 @@ linear_4_by_1:
 	RET
 
 fewer_than_4_rows:
-	CMPQ   CX, $0x03
-	JNE    fewer_than_3_rows
-	CMPQ   DX, $0x03
-	JNE    rows_3_fewer_than_3_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	VPXORD Z6, Z6, Z6
-	VPXORD Z7, Z7, Z7
-	VPXORD Z8, Z8, Z8
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	MOVQ   64(AX), R8
+	CMPQ       CX, $0x03
+	JNE        fewer_than_3_rows
+	CMPQ       DX, $0x03
+	JNE        rows_3_fewer_than_3_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	VPXORD     Z6, Z6, Z6
+	VPXORD     Z7, Z7, Z7
+	VPXORD     Z8, Z8, Z8
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	MOVQ       64(AX), R10
+	IMULQ      DI, R10
+	ADDQ       R10, DX
+	NEGQ       R10
+	JZ         after_depth_3_by_3
 
 depth_3_by_3:
-	VMOVUPS      (SI), Z9
-	VMOVUPS      64(SI), Z10
-	VMOVUPS.Z    128(SI), K1, Z11
-	VBROADCASTSS (DI), Z12
+	VMOVUPS      (DX)(R10*1), Z9
+	VMOVUPS      64(DX)(R10*1), Z10
+	VMOVUPS.Z    128(DX)(R10*1), K1, Z11
+	VBROADCASTSS (CX), Z12
 	LONG $0x481ed262; WORD $0xc152 // VDPBF16PS Z9, Z12, Z0
 	LONG $0x481ed262; WORD $0xca52 // VDPBF16PS Z10, Z12, Z1
 	LONG $0x481ed262; WORD $0xd352 // VDPBF16PS Z11, Z12, Z2
-	VBROADCASTSS (DI)(CX*1), Z12
+	VBROADCASTSS (CX)(R9*1), Z12
 	LONG $0x481ed262; WORD $0xd952 // VDPBF16PS Z9, Z12, Z3
 	LONG $0x481ed262; WORD $0xe252 // VDPBF16PS Z10, Z12, Z4
 	LONG $0x481ed262; WORD $0xeb52 // VDPBF16PS Z11, Z12, Z5
-	VBROADCASTSS (DI)(CX*2), Z12
+	VBROADCASTSS (CX)(R9*2), Z12
 	LONG $0x481ed262; WORD $0xf152 // VDPBF16PS Z9, Z12, Z6
 	LONG $0x481ed262; WORD $0xfa52 // VDPBF16PS Z10, Z12, Z7
 	LONG $0x481e5262; WORD $0xc352 // VDPBF16PS Z11, Z12, Z8
-	ADDQ         DX, DI
-	ADDQ         BX, SI
-	DECQ         R8
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R10
 	JNZ          depth_3_by_3
-	VBROADCASTSS 160(AX), Z9
+
+after_depth_3_by_3:
+	VBROADCASTSS 176(AX), Z9
 	VMULPS       Z9, Z0, Z0
 	VMULPS       Z9, Z1, Z1
 	VMULPS       Z9, Z2, Z2
@@ -9055,11 +10213,11 @@ depth_3_by_3:
 	VMULPS       Z9, Z7, Z7
 	VMULPS       Z9, Z8, Z8
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_3_by_3
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z9
+	VBROADCASTSS 180(AX), Z9
 	VMOVUPS      (CX), Z10
 	VFMADD231PS  Z10, Z9, Z0
 	VMOVUPS      64(CX), Z10
@@ -9100,7 +10258,7 @@ fresh_3_by_3:
 	VADDPS    Z9, Z8, Z8
 
 unbiased_3_by_3:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_3_by_3
 	VPXORD Z13, Z13, Z13
 	VMAXPS Z0, Z13, Z0
@@ -9131,38 +10289,58 @@ linear_3_by_3:
 	RET
 
 rows_3_fewer_than_3_vectors:
-	CMPQ   DX, $0x02
-	JNE    rows_3_fewer_than_2_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	MOVQ   64(AX), R8
+	CMPQ       DX, $0x02
+	JNE        rows_3_fewer_than_2_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	MOVQ       64(AX), R10
+	IMULQ      DI, R10
+	ADDQ       R10, DX
+	NEGQ       R10
+	JZ         after_depth_3_by_2
 
 depth_3_by_2:
-	VMOVUPS      (SI), Z6
-	VMOVUPS.Z    64(SI), K1, Z7
-	VBROADCASTSS (DI), Z8
+	VMOVUPS      (DX)(R10*1), Z6
+	VMOVUPS.Z    64(DX)(R10*1), K1, Z7
+	VBROADCASTSS (CX), Z8
 	LONG $0x483ef262; WORD $0xc652 // VDPBF16PS Z6, Z8, Z0
 	LONG $0x483ef262; WORD $0xcf52 // VDPBF16PS Z7, Z8, Z1
-	VBROADCASTSS (DI)(CX*1), Z8
+	VBROADCASTSS (CX)(R9*1), Z8
 	LONG $0x483ef262; WORD $0xd652 // VDPBF16PS Z6, Z8, Z2
 	LONG $0x483ef262; WORD $0xdf52 // VDPBF16PS Z7, Z8, Z3
-	VBROADCASTSS (DI)(CX*2), Z8
+	VBROADCASTSS (CX)(R9*2), Z8
 	LONG $0x483ef262; WORD $0xe652 // VDPBF16PS Z6, Z8, Z4
 	LONG $0x483ef262; WORD $0xef52 // VDPBF16PS Z7, Z8, Z5
-	ADDQ         DX, DI
-	ADDQ         BX, SI
-	DECQ         R8
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R10
 	JNZ          depth_3_by_2
-	VBROADCASTSS 160(AX), Z6
+
+after_depth_3_by_2:
+	VBROADCASTSS 176(AX), Z6
 	VMULPS       Z6, Z0, Z0
 	VMULPS       Z6, Z1, Z1
 	VMULPS       Z6, Z2, Z2
@@ -9170,11 +10348,11 @@ depth_3_by_2:
 	VMULPS       Z6, Z4, Z4
 	VMULPS       Z6, Z5, Z5
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_3_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z6
+	VBROADCASTSS 180(AX), Z6
 	VMOVUPS      (CX), Z7
 	VFMADD231PS  Z7, Z6, Z0
 	VMOVUPS.Z    64(CX), K1, Z7
@@ -9205,7 +10383,7 @@ fresh_3_by_2:
 	VADDPS    Z6, Z5, Z5
 
 unbiased_3_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_3_by_2
 	VPXORD Z9, Z9, Z9
 	VMAXPS Z0, Z9, Z0
@@ -9230,38 +10408,55 @@ linear_3_by_2:
 	RET
 
 rows_3_fewer_than_2_vectors:
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	MOVQ   64(AX), R8
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	MOVQ       64(AX), R10
+	IMULQ      DI, R10
+	ADDQ       R10, DX
+	NEGQ       R10
+	JZ         after_depth_3_by_1
 
 depth_3_by_1:
-	VMOVUPS.Z    (SI), K1, Z3
-	VBROADCASTSS (DI), Z4
+	VMOVUPS.Z    (DX)(R10*1), K1, Z3
+	VBROADCASTSS (CX), Z4
 	LONG $0x485ef262; WORD $0xc352 // VDPBF16PS Z3, Z4, Z0
-	VBROADCASTSS (DI)(CX*1), Z4
+	VBROADCASTSS (CX)(R9*1), Z4
 	LONG $0x485ef262; WORD $0xcb52 // VDPBF16PS Z3, Z4, Z1
-	VBROADCASTSS (DI)(CX*2), Z4
+	VBROADCASTSS (CX)(R9*2), Z4
 	LONG $0x485ef262; WORD $0xd352 // VDPBF16PS Z3, Z4, Z2
-	ADDQ         DX, DI
-	ADDQ         BX, SI
-	DECQ         R8
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R10
 	JNZ          depth_3_by_1
-	VBROADCASTSS 160(AX), Z3
+
+after_depth_3_by_1:
+	VBROADCASTSS 176(AX), Z3
 	VMULPS       Z3, Z0, Z0
 	VMULPS       Z3, Z1, Z1
 	VMULPS       Z3, Z2, Z2
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_3_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z3
+	VBROADCASTSS 180(AX), Z3
 	VMOVUPS.Z    (CX), K1, Z4
 	VFMADD231PS  Z4, Z3, Z0
 	ADDQ         DX, CX
@@ -9282,7 +10477,7 @@ fresh_3_by_1:
 	VADDPS    Z3, Z2, Z2
 
 unbiased_3_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_3_by_1
 	VPXORD Z5, Z5, Z5
 	VMAXPS Z0, Z5, Z0
@@ -9301,40 +10496,59 @@ linear_3_by_1:
 	RET
 
 fewer_than_3_rows:
-	CMPQ   CX, $0x02
-	JNE    fewer_than_2_rows
-	CMPQ   DX, $0x03
-	JNE    rows_2_fewer_than_3_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	VPXORD Z4, Z4, Z4
-	VPXORD Z5, Z5, Z5
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	MOVQ   64(AX), R8
+	CMPQ       CX, $0x02
+	JNE        fewer_than_2_rows
+	CMPQ       DX, $0x03
+	JNE        rows_2_fewer_than_3_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	VPXORD     Z4, Z4, Z4
+	VPXORD     Z5, Z5, Z5
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	MOVQ       64(AX), R10
+	IMULQ      DI, R10
+	ADDQ       R10, DX
+	NEGQ       R10
+	JZ         after_depth_2_by_3
 
 depth_2_by_3:
-	VMOVUPS      (SI), Z6
-	VMOVUPS      64(SI), Z7
-	VMOVUPS.Z    128(SI), K1, Z8
-	VBROADCASTSS (DI), Z9
+	VMOVUPS      (DX)(R10*1), Z6
+	VMOVUPS      64(DX)(R10*1), Z7
+	VMOVUPS.Z    128(DX)(R10*1), K1, Z8
+	VBROADCASTSS (CX), Z9
 	LONG $0x4836f262; WORD $0xc652 // VDPBF16PS Z6, Z9, Z0
 	LONG $0x4836f262; WORD $0xcf52 // VDPBF16PS Z7, Z9, Z1
 	LONG $0x4836d262; WORD $0xd052 // VDPBF16PS Z8, Z9, Z2
-	VBROADCASTSS (DI)(CX*1), Z9
+	VBROADCASTSS (CX)(R9*1), Z9
 	LONG $0x4836f262; WORD $0xde52 // VDPBF16PS Z6, Z9, Z3
 	LONG $0x4836f262; WORD $0xe752 // VDPBF16PS Z7, Z9, Z4
 	LONG $0x4836d262; WORD $0xe852 // VDPBF16PS Z8, Z9, Z5
-	ADDQ         DX, DI
-	ADDQ         BX, SI
-	DECQ         R8
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R10
 	JNZ          depth_2_by_3
-	VBROADCASTSS 160(AX), Z6
+
+after_depth_2_by_3:
+	VBROADCASTSS 176(AX), Z6
 	VMULPS       Z6, Z0, Z0
 	VMULPS       Z6, Z1, Z1
 	VMULPS       Z6, Z2, Z2
@@ -9342,11 +10556,11 @@ depth_2_by_3:
 	VMULPS       Z6, Z4, Z4
 	VMULPS       Z6, Z5, Z5
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_2_by_3
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z6
+	VBROADCASTSS 180(AX), Z6
 	VMOVUPS      (CX), Z7
 	VFMADD231PS  Z7, Z6, Z0
 	VMOVUPS      64(CX), Z7
@@ -9377,7 +10591,7 @@ fresh_2_by_3:
 	VADDPS    Z6, Z5, Z5
 
 unbiased_2_by_3:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_2_by_3
 	VPXORD Z10, Z10, Z10
 	VMAXPS Z0, Z10, Z0
@@ -9401,43 +10615,60 @@ linear_2_by_3:
 	RET
 
 rows_2_fewer_than_3_vectors:
-	CMPQ   DX, $0x02
-	JNE    rows_2_fewer_than_2_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	VPXORD Z3, Z3, Z3
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	MOVQ   64(AX), R8
+	CMPQ       DX, $0x02
+	JNE        rows_2_fewer_than_2_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	VPXORD     Z3, Z3, Z3
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	MOVQ       64(AX), R10
+	IMULQ      DI, R10
+	ADDQ       R10, DX
+	NEGQ       R10
+	JZ         after_depth_2_by_2
 
 depth_2_by_2:
-	VMOVUPS      (SI), Z4
-	VMOVUPS.Z    64(SI), K1, Z5
-	VBROADCASTSS (DI), Z6
+	VMOVUPS      (DX)(R10*1), Z4
+	VMOVUPS.Z    64(DX)(R10*1), K1, Z5
+	VBROADCASTSS (CX), Z6
 	LONG $0x484ef262; WORD $0xc452 // VDPBF16PS Z4, Z6, Z0
 	LONG $0x484ef262; WORD $0xcd52 // VDPBF16PS Z5, Z6, Z1
-	VBROADCASTSS (DI)(CX*1), Z6
+	VBROADCASTSS (CX)(R9*1), Z6
 	LONG $0x484ef262; WORD $0xd452 // VDPBF16PS Z4, Z6, Z2
 	LONG $0x484ef262; WORD $0xdd52 // VDPBF16PS Z5, Z6, Z3
-	ADDQ         DX, DI
-	ADDQ         BX, SI
-	DECQ         R8
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R10
 	JNZ          depth_2_by_2
-	VBROADCASTSS 160(AX), Z4
+
+after_depth_2_by_2:
+	VBROADCASTSS 176(AX), Z4
 	VMULPS       Z4, Z0, Z0
 	VMULPS       Z4, Z1, Z1
 	VMULPS       Z4, Z2, Z2
 	VMULPS       Z4, Z3, Z3
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_2_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z4
+	VBROADCASTSS 180(AX), Z4
 	VMOVUPS      (CX), Z5
 	VFMADD231PS  Z5, Z4, Z0
 	VMOVUPS.Z    64(CX), K1, Z5
@@ -9461,7 +10692,7 @@ fresh_2_by_2:
 	VADDPS    Z4, Z3, Z3
 
 unbiased_2_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_2_by_2
 	VPXORD Z7, Z7, Z7
 	VMAXPS Z0, Z7, Z0
@@ -9481,34 +10712,49 @@ linear_2_by_2:
 	RET
 
 rows_2_fewer_than_2_vectors:
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), DX
-	MOVQ   48(AX), BX
-	MOVQ   8(AX), SI
-	MOVQ   (AX), DI
-	MOVQ   64(AX), R8
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	IMUL3Q     $0x01, 32(AX), R9
+	MOVQ       64(AX), R10
+	IMULQ      DI, R10
+	ADDQ       R10, DX
+	NEGQ       R10
+	JZ         after_depth_2_by_1
 
 depth_2_by_1:
-	VMOVUPS.Z    (SI), K1, Z2
-	VBROADCASTSS (DI), Z3
+	VMOVUPS.Z    (DX)(R10*1), K1, Z2
+	VBROADCASTSS (CX), Z3
 	LONG $0x4866f262; WORD $0xc252 // VDPBF16PS Z2, Z3, Z0
-	VBROADCASTSS (DI)(CX*1), Z3
+	VBROADCASTSS (CX)(R9*1), Z3
 	LONG $0x4866f262; WORD $0xca52 // VDPBF16PS Z2, Z3, Z1
-	ADDQ         DX, DI
-	ADDQ         BX, SI
-	DECQ         R8
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R10
 	JNZ          depth_2_by_1
-	VBROADCASTSS 160(AX), Z2
+
+after_depth_2_by_1:
+	VBROADCASTSS 176(AX), Z2
 	VMULPS       Z2, Z0, Z0
 	VMULPS       Z2, Z1, Z1
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_2_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z2
+	VBROADCASTSS 180(AX), Z2
 	VMOVUPS.Z    (CX), K1, Z3
 	VFMADD231PS  Z3, Z2, Z0
 	ADDQ         DX, CX
@@ -9525,7 +10771,7 @@ fresh_2_by_1:
 	VADDPS    Z2, Z1, Z1
 
 unbiased_2_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_2_by_1
 	VPXORD Z4, Z4, Z4
 	VMAXPS Z0, Z4, Z0
@@ -9541,40 +10787,54 @@ linear_2_by_1:
 	RET
 
 fewer_than_2_rows:
-	CMPQ   DX, $0x03
-	JNE    rows_1_fewer_than_3_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	VPXORD Z2, Z2, Z2
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), CX
-	MOVQ   48(AX), DX
-	MOVQ   8(AX), BX
-	MOVQ   (AX), SI
-	MOVQ   64(AX), DI
+	CMPQ       DX, $0x03
+	JNE        rows_1_fewer_than_3_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	VPXORD     Z2, Z2, Z2
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	PREFETCHT0 128(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	MOVQ       64(AX), R9
+	IMULQ      DI, R9
+	ADDQ       R9, DX
+	NEGQ       R9
+	JZ         after_depth_1_by_3
 
 depth_1_by_3:
-	VMOVUPS      (BX), Z3
-	VMOVUPS      64(BX), Z4
-	VMOVUPS.Z    128(BX), K1, Z5
-	VBROADCASTSS (SI), Z6
+	VMOVUPS      (DX)(R9*1), Z3
+	VMOVUPS      64(DX)(R9*1), Z4
+	VMOVUPS.Z    128(DX)(R9*1), K1, Z5
+	VBROADCASTSS (CX), Z6
 	LONG $0x484ef262; WORD $0xc352 // VDPBF16PS Z3, Z6, Z0
 	LONG $0x484ef262; WORD $0xcc52 // VDPBF16PS Z4, Z6, Z1
 	LONG $0x484ef262; WORD $0xd552 // VDPBF16PS Z5, Z6, Z2
-	ADDQ         CX, SI
-	ADDQ         DX, BX
-	DECQ         DI
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R9
 	JNZ          depth_1_by_3
-	VBROADCASTSS 160(AX), Z3
+
+after_depth_1_by_3:
+	VBROADCASTSS 176(AX), Z3
 	VMULPS       Z3, Z0, Z0
 	VMULPS       Z3, Z1, Z1
 	VMULPS       Z3, Z2, Z2
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_1_by_3
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z3
+	VBROADCASTSS 180(AX), Z3
 	VMOVUPS      (CX), Z4
 	VFMADD231PS  Z4, Z3, Z0
 	VMOVUPS      64(CX), Z4
@@ -9595,7 +10855,7 @@ fresh_1_by_3:
 	VADDPS    Z3, Z2, Z2
 
 unbiased_1_by_3:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_1_by_3
 	VPXORD Z7, Z7, Z7
 	VMAXPS Z0, Z7, Z0
@@ -9612,36 +10872,49 @@ linear_1_by_3:
 	RET
 
 rows_1_fewer_than_3_vectors:
-	CMPQ   DX, $0x02
-	JNE    rows_1_fewer_than_2_vectors
-	VPXORD Z0, Z0, Z0
-	VPXORD Z1, Z1, Z1
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), CX
-	MOVQ   48(AX), DX
-	MOVQ   8(AX), BX
-	MOVQ   (AX), SI
-	MOVQ   64(AX), DI
+	CMPQ       DX, $0x02
+	JNE        rows_1_fewer_than_2_vectors
+	VPXORD     Z0, Z0, Z0
+	VPXORD     Z1, Z1, Z1
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	PREFETCHT0 64(CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	MOVQ       64(AX), R9
+	IMULQ      DI, R9
+	ADDQ       R9, DX
+	NEGQ       R9
+	JZ         after_depth_1_by_2
 
 depth_1_by_2:
-	VMOVUPS      (BX), Z2
-	VMOVUPS.Z    64(BX), K1, Z3
-	VBROADCASTSS (SI), Z4
+	VMOVUPS      (DX)(R9*1), Z2
+	VMOVUPS.Z    64(DX)(R9*1), K1, Z3
+	VBROADCASTSS (CX), Z4
 	LONG $0x485ef262; WORD $0xc252 // VDPBF16PS Z2, Z4, Z0
 	LONG $0x485ef262; WORD $0xcb52 // VDPBF16PS Z3, Z4, Z1
-	ADDQ         CX, SI
-	ADDQ         DX, BX
-	DECQ         DI
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R9
 	JNZ          depth_1_by_2
-	VBROADCASTSS 160(AX), Z2
+
+after_depth_1_by_2:
+	VBROADCASTSS 176(AX), Z2
 	VMULPS       Z2, Z0, Z0
 	VMULPS       Z2, Z1, Z1
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_1_by_2
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z2
+	VBROADCASTSS 180(AX), Z2
 	VMOVUPS      (CX), Z3
 	VFMADD231PS  Z3, Z2, Z0
 	VMOVUPS.Z    64(CX), K1, Z3
@@ -9658,7 +10931,7 @@ fresh_1_by_2:
 	VADDPS    Z2, Z1, Z1
 
 unbiased_1_by_2:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_1_by_2
 	VPXORD Z5, Z5, Z5
 	VMAXPS Z0, Z5, Z0
@@ -9673,30 +10946,42 @@ linear_1_by_2:
 	RET
 
 rows_1_fewer_than_2_vectors:
-	VPXORD Z0, Z0, Z0
-	MOVQ   32(AX), CX
-	MOVQ   40(AX), CX
-	MOVQ   48(AX), DX
-	MOVQ   8(AX), BX
-	MOVQ   (AX), SI
-	MOVQ   64(AX), DI
+	VPXORD     Z0, Z0, Z0
+	MOVQ       16(AX), CX
+	MOVQ       56(AX), DX
+	PREFETCHT0 (CX)
+	ADDQ       DX, CX
+	MOVQ       (AX), CX
+	MOVQ       8(AX), DX
+	MOVQ       96(AX), BX
+	MOVQ       40(AX), SI
+	MOVQ       48(AX), DI
+	MOVQ       104(AX), R8
+	MOVQ       64(AX), R9
+	IMULQ      DI, R9
+	ADDQ       R9, DX
+	NEGQ       R9
+	JZ         after_depth_1_by_1
 
 depth_1_by_1:
-	VMOVUPS.Z    (BX), K1, Z1
-	VBROADCASTSS (SI), Z2
+	VMOVUPS.Z    (DX)(R9*1), K1, Z1
+	VBROADCASTSS (CX), Z2
 	LONG $0x486ef262; WORD $0xc152 // VDPBF16PS Z1, Z2, Z0
-	ADDQ         CX, SI
-	ADDQ         DX, BX
-	DECQ         DI
+	PREFETCHT1   (BX)
+	ADDQ         R8, BX
+	ADDQ         SI, CX
+	ADDQ         DI, R9
 	JNZ          depth_1_by_1
-	VBROADCASTSS 160(AX), Z1
+
+after_depth_1_by_1:
+	VBROADCASTSS 176(AX), Z1
 	VMULPS       Z1, Z0, Z0
 	MOVQ         56(AX), DX
-	MOVL         164(AX), CX
+	MOVL         180(AX), CX
 	ADDL         CX, CX
 	JZ           fresh_1_by_1
 	MOVQ         16(AX), CX
-	VBROADCASTSS 164(AX), Z1
+	VBROADCASTSS 180(AX), Z1
 	VMOVUPS.Z    (CX), K1, Z2
 	VFMADD231PS  Z2, Z1, Z0
 	ADDQ         DX, CX
@@ -9709,7 +10994,7 @@ fresh_1_by_1:
 	VADDPS    Z1, Z0, Z0
 
 unbiased_1_by_1:
-	CMPL   168(AX), $0x00
+	CMPL   184(AX), $0x00
 	JE     linear_1_by_1
 	VPXORD Z3, Z3, Z3
 	VMAXPS Z0, Z3, Z0

@@ -28,8 +28,8 @@ func generate() (assembly.Files, error) {
 		w.tile()
 		w.turn()
 		w.copyRows()
-		w.prefetchRows()
 		if !w.Wide() {
+			w.prefetchRows()
 			w.widenRows()
 			w.few("dots", "multiplies at most 4 rows of A by 3 rows of a transposed B.", w.dots)
 			w.few("sweep", "adds to sums the products of at most 4 rows of A and some rows of B.", w.sweep)

@@ -1,35 +1,35 @@
 package main
 
-import "github.com/mmcloughlin/avo/operand"
+import (
+	"github.com/mmcloughlin/avo/operand"
+	"github.com/mmcloughlin/avo/reg"
+)
 
-// copyRows emits a kernel that copies rows of one tile's width. A call per row would cost more than the copy
-// itself.
+// line is the size of a cache line in bytes.
+const line = 64
+
+// copyRows emits a kernel that copies short rows. A call per row would cost more than the copy itself.
 func (w *writer) copyRows() {
-	w.Begin("copyRows", "func(dst, src *float32, dstStep, srcStep, rows int)", "copies rows of a tile's width; steps are in bytes.")
-	dst, src, dstStep, srcStep, rows := w.Argument("dst"), w.Argument("src"), w.Argument("dstStep"), w.Argument("srcStep"), w.Argument("rows")
-	w.Label("row")
-	for i := range w.most.Vectors {
+	w.Begin("copyRows", "func(dst, src *float32, dstStep, srcStep, rows, vectors int)", "copies rows of whole vectors; steps are in bytes.")
+	w.eachVector(func(dst, src, at reg.GPVirtual) {
 		v := w.Vector()
-		w.VMOVUPS(operand.Mem{Base: src, Disp: i * w.Width}, v)
-		w.VMOVUPS(v, operand.Mem{Base: dst, Disp: i * w.Width})
-	}
-	w.ADDQ(srcStep, src)
-	w.ADDQ(dstStep, dst)
-	w.DECQ(rows)
-	w.JNZ(operand.LabelRef("row"))
-	w.End()
+		w.VMOVUPS(operand.Mem{Base: src, Index: at, Scale: 4}, v)
+		w.VMOVUPS(v, operand.Mem{Base: dst, Index: at, Scale: 4})
+	})
 }
 
-// prefetchRows emits a kernel that prefetches rows of one tile's width into the L2 cache. It touches the last byte
-// of each cache line's worth of a row, because the first bytes share a line with the previous panel.
+// prefetchRows emits a kernel that prefetches rows into the L2 cache.
 func (w *writer) prefetchRows() {
-	w.Begin("prefetchRows", "func(src uintptr, step, rows int)", "prefetches rows of a tile's width; the step is in bytes.")
-	src, step, rows := w.Argument("src"), w.Argument("step"), w.Argument("rows")
-	const line = 64
+	w.BeginAlone("prefetchRows", "func(src uintptr, step, rows, bytes int)", "prefetches rows; the step is in bytes.")
+	src, step, rows, bytes, at := w.Argument("src"), w.Argument("step"), w.Argument("rows"), w.Argument("bytes"), w.GP64()
 	w.Label("row")
-	for at := line - 1; at < w.most.Vectors*w.Width; at += line {
-		w.PREFETCHT1(operand.Mem{Base: src, Disp: at})
-	}
+	w.XORQ(at, at)
+	w.Label("line")
+	// Touch the last byte of each cache line's worth, because the first bytes share a line with the previous panel.
+	w.PREFETCHT1(operand.Mem{Base: src, Index: at, Scale: 1, Disp: line - 1})
+	w.ADDQ(operand.U8(line), at)
+	w.CMPQ(at, bytes)
+	w.JB(operand.LabelRef("line"))
 	w.ADDQ(step, src)
 	w.DECQ(rows)
 	w.JNZ(operand.LabelRef("row"))
@@ -39,13 +39,21 @@ func (w *writer) prefetchRows() {
 // widenRows emits a kernel that converts rows of bfloat16 to float32.
 func (w *writer) widenRows() {
 	w.Begin("widenRows", "func(dst *float32, src *uint16, dstStep, srcStep, rows, vectors int)", "widens rows of bfloat16; steps are in bytes.")
+	w.eachVector(func(dst, src, at reg.GPVirtual) {
+		w.VMOVUPS(w.numbers(operand.Mem{Base: src, Index: at, Scale: 2}, 2), operand.Mem{Base: dst, Index: at, Scale: 4})
+	})
+}
+
+// eachVector emits the loops of a kernel that copies or converts rows, and its return. move emits the code for the
+// vector that starts at element at of the rows dst and src.
+func (w *writer) eachVector(move func(dst, src, at reg.GPVirtual)) {
 	dst, src, dstStep, srcStep := w.Argument("dst"), w.Argument("src"), w.Argument("dstStep"), w.Argument("srcStep")
 	rows, numbers, at := w.Argument("rows"), w.Argument("vectors"), w.GP64()
 	w.IMUL3Q(operand.U8(w.Width/4), numbers, numbers)
 	w.Label("row")
 	w.XORQ(at, at)
 	w.Label("vector")
-	w.VMOVUPS(w.numbers(operand.Mem{Base: src, Index: at, Scale: 2}, 2), operand.Mem{Base: dst, Index: at, Scale: 4})
+	move(dst, src, at)
 	w.ADDQ(operand.U8(w.Width/4), at)
 	w.CMPQ(at, numbers)
 	w.JB(operand.LabelRef("vector"))

@@ -23,6 +23,8 @@ const (
 	atWhole
 	atRows
 	atVectors
+	atAhead
+	atAheadStep
 	atMask
 	atAlpha = atMask + 64
 	atBeta  = atAlpha + 4
@@ -60,60 +62,70 @@ func (w *writer) product(name string, s assembly.Size) {
 	for _, s := range sums {
 		w.Zero(s)
 	}
+	w.prefetchC(s)
 	d := w.operands(rows)
-	d.depth = w.Word(atDepth)
-	if w.Wide() {
-		w.depth("depth_"+name, d, sums, vectors, true)
-	} else {
-		rest := d.depth
-		d.depth = w.Word(atWhole)
-		w.SUBQ(d.depth, rest)
-		w.TESTQ(d.depth, d.depth)
-		w.JZ(operand.LabelRef("rest_" + name))
-		w.depth("whole_depth_"+name, d, sums, vectors, false)
-		w.Label("rest_" + name)
-		w.TESTQ(rest, rest)
-		w.JZ(operand.LabelRef("done_" + name))
-		d.depth = rest
-		w.depth("depth_"+name, d, sums, vectors, true)
-		w.Label("done_" + name)
+	rest := w.Word(atDepth)
+	if !w.Wide() {
+		whole := w.Word(atWhole)
+		w.SUBQ(whole, rest)
+		w.depth("whole_depth_"+name, d, whole, sums, vectors, false)
 	}
+	w.depth("depth_"+name, d, rest, sums, vectors, true)
 	w.Parts(name, []int{atMask}, func(name string, masked bool) { w.finish(name, rows, vectors, sums, masked) })
 }
 
-// operands holds the registers with a tile's positions in A and B, their strides and the remaining depth.
+// prefetchC emits prefetches for the tile's elements of C, which then arrive while the sums are computed.
+func (w *writer) prefetchC(s assembly.Size) {
+	c, cStep := w.Word(atC), w.Word(atCStep)
+	for range s.Rows {
+		for at := 0; at < s.Vectors*w.Width; at += line {
+			w.PREFETCHT0(operand.Mem{Base: c, Disp: at})
+		}
+		w.ADDQ(cStep, c)
+	}
+}
+
+// operands holds the registers with a tile's positions in A and B, and their strides.
 type operands struct {
-	a                                []reg.GPVirtual // one per three rows, because an address can add the stride once or twice
-	b                                reg.GPVirtual
-	rowStep, depthStep, bStep, depth reg.GPVirtual
+	a, b, ahead                 reg.GPVirtual
+	rowSteps                    map[int]reg.GPVirtual // the odd multiples of A's row stride
+	depthStep, bStep, aheadStep reg.GPVirtual
 }
 
 func (w *writer) operands(rows int) operands {
-	d := operands{rowStep: w.Word(atRowStep), depthStep: w.Word(atDepthStep), bStep: w.Word(atBStep), b: w.Word(atB), a: []reg.GPVirtual{w.Word(atA)}}
-	for i := 3; i < rows; i += 3 {
-		p := w.GP64()
-		w.LEAQ(operand.Mem{Base: d.a[len(d.a)-1], Index: d.rowStep, Scale: 2}, p)
-		w.ADDQ(d.rowStep, p)
-		d.a = append(d.a, p)
+	d := operands{a: w.Word(atA), b: w.Word(atB), ahead: w.Word(atAhead), rowSteps: make(map[int]reg.GPVirtual)}
+	d.depthStep, d.bStep, d.aheadStep = w.Word(atDepthStep), w.Word(atBStep), w.Word(atAheadStep)
+	for odd := 1; odd < rows; odd += 2 {
+		d.rowSteps[odd] = w.GP64()
+		w.IMUL3Q(operand.U8(odd), w.At(atRowStep), d.rowSteps[odd])
 	}
 	return d
 }
 
-// depth emits a tile's multiply-add loop over the K dimension. The register d.depth holds the number of iterations,
-// and is counted down to 0.
-func (w *writer) depth(label string, d operands, sums []reg.VecVirtual, vectors int, masked bool) {
+// row returns the address of the current element of row r of A.
+func (d operands) row(r int) operand.Mem {
+	if r == 0 {
+		return operand.Mem{Base: d.a}
+	}
+	scale := r & -r
+	return operand.Mem{Base: d.a, Index: d.rowSteps[r/scale], Scale: uint8(scale)}
+}
+
+// depth emits a tile's multiply-add loop over the K dimension. The register at holds the number of iterations, and is
+// overwritten. It becomes the negative offset from the end of B, so that one instruction advances B and ends the loop.
+func (w *writer) depth(label string, d operands, at reg.GPVirtual, sums []reg.VecVirtual, vectors int, masked bool) {
+	w.IMULQ(d.bStep, at)
+	w.ADDQ(at, d.b)
+	w.NEGQ(at)
+	w.JZ(operand.LabelRef("after_" + label))
 	w.Label(label)
 	bs := w.Vectors(vectors)
 	for v := range bs {
-		w.LoadMasked(operand.Mem{Base: d.b, Disp: v * w.Width}, w.maskOf(v, vectors, masked), bs[v])
+		w.LoadMasked(operand.Mem{Base: d.b, Index: at, Scale: 1, Disp: v * w.Width}, w.maskOf(v, vectors, masked), bs[v])
 	}
 	for r := range len(sums) / vectors {
-		at := operand.Mem{Base: d.a[r/3]}
-		if r%3 > 0 {
-			at.Index, at.Scale = d.rowStep, uint8(r%3)
-		}
 		one := w.Vector()
-		w.VBROADCASTSS(at, one)
+		w.VBROADCASTSS(d.row(r), one)
 		for v := range bs {
 			if w.paired {
 				w.multiplyPairs(bs[v], one, sums[r*vectors+v])
@@ -122,12 +134,12 @@ func (w *writer) depth(label string, d operands, sums []reg.VecVirtual, vectors 
 			}
 		}
 	}
-	for _, p := range d.a {
-		w.ADDQ(d.depthStep, p)
-	}
-	w.ADDQ(d.bStep, d.b)
-	w.DECQ(d.depth)
+	w.PREFETCHT1(operand.Mem{Base: d.ahead})
+	w.ADDQ(d.aheadStep, d.ahead)
+	w.ADDQ(d.depthStep, d.a)
+	w.ADDQ(d.bStep, at)
 	w.JNZ(operand.LabelRef(label))
+	w.Label("after_" + label)
 }
 
 // finish scales the sums, adds the previous C and the bias, stores the result, and returns.

@@ -275,6 +275,7 @@ func TestWinograd(t *testing.T) {
 		simple(1, 32, 48, 2, 3, 1, 2),
 		simple(70, 48, 32, 3, 3, 1, 1), // more than is done at once, of odd size
 		simple(3, 32, 64, 7, 3, 1, 0),
+		simple(3, 32, 32, 27, 3, 1, 1), // a chunk ends within an image
 		{Batch: 5, In: 64, Out: 32, H: 5, W: 18, KH: 3, KW: 3, Groups: 1, Stride: [2]int{1, 1}, Dilation: [2]int{1, 1}, Padding: [2]int{1, 2}},
 	} {
 		if fastest.kind != portable && !fastest.suits(s) {

@@ -118,12 +118,13 @@ type slab struct {
 
 	source, result []float32 // this thread's padded copy, and its results unless they are written in place
 
-	dy, dx        int // smallest offsets of any tap
-	steps         int // the largest number of result rows in each phase
-	height, width int // of the copy, for that many rows
-	rowStep       int // row stride of the copy, in elements
-	columns       int // number of pixels, one stride apart, that are stored contiguously
-	cStep         int // channel stride of the result, in bytes
+	dy, dx        int  // smallest offsets of any tap
+	reach         area // largest offsets of any tap, relative to the smallest
+	steps         int  // the largest number of result rows in each phase
+	height, width int  // of the copy, for that many rows
+	rowStep       int  // row stride of the copy, in elements
+	columns       int  // number of pixels, one stride apart, that are stored contiguously
+	cStep         int  // channel stride of the result, in bytes
 }
 
 // form selects the layout of the padded copy of a convolution's source: a SIMD vector holds pixels of one row
@@ -209,6 +210,7 @@ func (s *slab) measure() {
 		top.dy, top.dx = max(top.dy, t.dy), max(top.dx, t.dx)
 	}
 	s.dy, s.dx = low.dy, low.dx
+	s.reach = area{top.dy - low.dy, top.dx - low.dx}
 	across := (s.to.w + s.toStep[1] - 1) / s.toStep[1]
 	s.width = (across-1)*s.fromStep[1] + top.dx - low.dx + 1
 	s.columns = (s.width + s.fromStep[1] - 1) / s.fromStep[1]

@@ -55,6 +55,9 @@ func (s *slab) fillPixels(height int) {
 		for i := range height {
 			row := s.source[(c*s.height+i)*s.rowStep:][:s.rowStep]
 			y := top + i
+			if i%s.fromStep[0] > s.reach.h {
+				continue // no filter position reads this row
+			}
 			if y < 0 || y >= s.from.h {
 				clear(row)
 				continue
@@ -70,16 +73,22 @@ func (s *slab) fillPixels(height int) {
 				clear(row[left+n:])
 				continue
 			}
-			for rest := range step {
-				for j := range s.columns {
-					v := float32(0)
-					if x := s.dx + j*step + rest; x >= 0 && x < len(from) {
-						v = from[x]
-					}
-					row[rest*s.columns+j] = v
-				}
+			for rest := range min(step, s.reach.w+1) {
+				pick(row[rest*s.columns:][:s.columns], from, s.dx+rest, step)
 			}
 		}
+	}
+}
+
+// pick sets to[j] to from[x+j·step], or to 0 if that is outside of from.
+func pick(to, from []float32, x, step int) {
+	for j := range to {
+		if uint(x) < uint(len(from)) {
+			to[j] = from[x]
+		} else {
+			to[j] = 0
+		}
+		x += step
 	}
 }
 

@@ -13,9 +13,9 @@ type images struct {
 	area
 }
 
-// squares describes how the Winograd algorithm divides a batch into chunks of images, and each image into 4×4 input
-// squares that yield 2×2 result pixels each. Its transforms work on ranges of rows of squares, which are counted
-// through all images of the current chunk.
+// squares describes how the Winograd algorithm divides each image into 4×4 input squares that yield 2×2 result pixels
+// each. The rows of squares are counted through all images of the batch, and divided into chunks that are processed
+// together. The transforms work on ranges of the current chunk's rows.
 type squares struct {
 	l            *level
 	w            *Workspace
@@ -24,38 +24,42 @@ type squares struct {
 	filter, bias []float32 // the filter is transformed
 	relu         bool
 
-	batch, chunk int // images in all, and at a time
+	rows, chunk  int // rows of squares in all, and at a time
 	down, across int // squares of an image
 	high         int // squares of a full chunk
 
-	first, n    int       // images of the current chunk
+	first, n    int       // rows of the current chunk
 	input, sums []float32 // the 16 matrices of from and to, each of high × channels
 }
 
-// cut divides a batch for the Winograd algorithm: into chunks of images that are processed together, and each image
-// into 4×4 input squares. from is the input, and to is the result or its gradient. w.filter must hold the
-// transformed filter.
+// cut divides a batch for the Winograd algorithm into chunks of equal size, with about squaresAtOnce squares. from is
+// the input, and to is the result or its gradient. w.filter must hold the transformed filter.
 func (l *level) cut(w *Workspace, batch int, from, to images, padding [2]int) squares {
-	q := squares{l: l, w: w, from: from, to: to, padding: padding, filter: w.filter, batch: batch, down: (to.h + 1) / 2, across: (to.w + 1) / 2}
-	each := q.down * q.across
-	q.chunk = min(batch, (squaresAtOnce+each-1)/each)
-	q.high = q.chunk * each
+	q := squares{l: l, w: w, from: from, to: to, padding: padding, filter: w.filter, down: (to.h + 1) / 2, across: (to.w + 1) / 2}
+	q.rows = batch * q.down
+	chunks := max(q.rows*q.across/squaresAtOnce, 1)
+	q.chunk = (q.rows + chunks - 1) / chunks
+	q.high = q.chunk * q.across
 	return q
 }
 
-func (q *squares) chunks() int { return (q.batch + q.chunk - 1) / q.chunk }
+func (q *squares) chunks() int { return (q.rows + q.chunk - 1) / q.chunk }
 
-// seek selects the chunk of the batch's images with the given index as the one that q processes next.
+// seek selects the chunk with the given index as the one that q processes next.
 func (q *squares) seek(chunk int) {
 	q.first = chunk * q.chunk
-	q.n = min(q.chunk, q.batch-q.first)
+	q.n = min(q.chunk, q.rows-q.first)
 }
+
+// matrix returns the distance between two of the 16 matrices of q.input or q.sums, in elements. It has one spare cache
+// line, because the transforms access all matrices together, which otherwise often share a set of the cache.
+func (q *squares) matrix(channels int) int { return q.high*channels + 16 }
 
 // use allocates q's buffers for the Winograd-transformed input and result from the workspace w.
 func (q *squares) use(w *Workspace) {
 	q.w = w
-	q.input = grow(&w.input, matrices*q.high*q.from.channels)
-	q.sums = grow(&w.sums, matrices*q.high*q.to.channels)
+	q.input = grow(&w.input, matrices*q.matrix(q.from.channels))
+	q.sums = grow(&w.sums, matrices*q.matrix(q.to.channels))
 }
 
 // A band is a range of rows of one image in channels-last layout.
@@ -74,9 +78,9 @@ func (q *squares) bands(t *parallel.Thread, lo, hi, channels, margin int, f func
 	wide := 2*q.across + margin
 	memory := grow(&parallel.Scratch(t, q.w).source, (2*q.down+margin)*wide*channels)
 	for lo < hi {
-		row := lo % q.down
+		row := (q.first + lo) % q.down
 		n := min(q.down-row, hi-lo)
-		b := band{rows: 2*n + margin, wide: wide, image: q.first + lo/q.down, top: 2 * row}
+		b := band{rows: 2*n + margin, wide: wide, image: (q.first + lo) / q.down, top: 2 * row}
 		b.pixels = memory[:b.rows*wide*channels]
 		f(lo*q.across, n*q.across, b)
 		lo += n
@@ -86,11 +90,11 @@ func (q *squares) bands(t *parallel.Thread, lo, hi, channels, margin int, f func
 // corner returns the index, among the pixels of b, of the top left pixel of the i-th Winograd square in b.
 func (q *squares) corner(b *band, i int) int { return i/q.across*2*b.wide + i%q.across*2 }
 
-// transformInput applies the Winograd input transform to the 4×4 input squares of the current images, and stores
-// the results in q.input. [lo, hi) is a range of rows of squares, numbered consecutively across those images.
+// transformInput applies the Winograd input transform to the 4×4 input squares in rows [lo, hi) of the current
+// chunk, and stores the results in q.input.
 func (q squares) transformInput(t *parallel.Thread, lo, hi int) {
 	channels := q.from.channels
-	s := sandwich{fromCol: 4 * channels, toRow: 4 * side * q.high * channels, toCol: 4 * q.high * channels, vectors: channels / q.l.lanes}
+	s := sandwich{fromCol: 4 * channels, toRow: 4 * side * q.matrix(channels), toCol: 4 * q.matrix(channels), vectors: channels / q.l.lanes}
 	q.bands(t, lo, hi, channels, side-2, func(first, n int, b band) {
 		b.top, b.left = b.top-q.padding[0], -q.padding[1]
 		q.l.toChannelsLast(&b, &q.from)
@@ -103,11 +107,10 @@ func (q squares) transformInput(t *parallel.Thread, lo, hi int) {
 }
 
 // transformResult applies the Winograd output transform to the matrix products in q.sums, and stores the resulting
-// pixels in q.to. [lo, hi) is a range of rows of 2×2 output squares, numbered consecutively across the current
-// images.
+// pixels in q.to. [lo, hi) is a range of the current chunk's rows of squares.
 func (q squares) transformResult(t *parallel.Thread, lo, hi int) {
 	channels := q.to.channels
-	s := sandwich{fromRow: 4 * side * q.high * channels, fromCol: 4 * q.high * channels, toCol: 4 * channels, vectors: channels / q.l.lanes}
+	s := sandwich{fromRow: 4 * side * q.matrix(channels), fromCol: 4 * q.matrix(channels), toCol: 4 * channels, vectors: channels / q.l.lanes}
 	if !q.relu {
 		s.least = float32(math.Inf(-1))
 	}
@@ -125,7 +128,7 @@ func (q squares) transformResult(t *parallel.Thread, lo, hi int) {
 // stores the results in q.sums. [lo, hi) is a range of rows of 2×2 output squares, as in transformResult.
 func (q squares) transformGradient(t *parallel.Thread, lo, hi int) {
 	channels := q.to.channels
-	s := sandwich{fromCol: 4 * channels, toRow: 4 * side * q.high * channels, toCol: 4 * q.high * channels, vectors: channels / q.l.lanes}
+	s := sandwich{fromCol: 4 * channels, toRow: 4 * side * q.matrix(channels), toCol: 4 * q.matrix(channels), vectors: channels / q.l.lanes}
 	q.bands(t, lo, hi, channels, 0, func(first, n int, b band) {
 		q.l.toChannelsLast(&b, &q.to)
 		s.fromRow = 4 * b.wide * channels

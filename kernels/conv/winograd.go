@@ -3,6 +3,7 @@ package conv
 import (
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/ml/packed"
 	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels/gemm"
 )
@@ -44,7 +45,7 @@ type sandwich struct {
 func (l *level) suits(s Shape) bool {
 	const (
 		fewest = 32      // minimum number of channels for the transforms to pay off
-		most   = 64 * 64 // maximum pixels per image, because all its squares are multiplied together
+		most   = 64 * 64 // maximum pixels per image
 	)
 	return s.H*s.W <= most && l.kind != portable && s.KH == 3 && s.KW == 3 && s.Stride == [2]int{1, 1} && s.Dilation == [2]int{1, 1} && s.Groups == 1 &&
 		s.In >= fewest && s.Out >= fewest && s.In%l.lanes == 0 && s.Out%l.lanes == 0 && s.Padding[0] < 3 && s.Padding[1] < 3
@@ -72,7 +73,7 @@ func (l *level) winogradX(w *Workspace, s Shape, g, filter, dx []float32) {
 	q.convolve()
 }
 
-// winogradFilter computes the filter gradient with the Winograd algorithm. It adds up the chunks of images in order.
+// winogradFilter computes the filter gradient with the Winograd algorithm. It adds up the chunks in order.
 func (l *level) winogradFilter(w *Workspace, s Shape, x, g, df []float32) {
 	s.fit(x, df, g)
 	grow(&w.filter, matrices*s.In*s.Out)
@@ -80,7 +81,7 @@ func (l *level) winogradFilter(w *Workspace, s Shape, x, g, df []float32) {
 	q.use(w)
 	for chunk := range q.chunks() {
 		q.seek(chunk)
-		parallel.For(q.n*q.down, transposing(len(q.input)+len(q.sums)), q, func(q squares, t *parallel.Thread, lo, hi int) {
+		parallel.For(q.n, transposing(len(q.input)+len(q.sums)), q, func(q squares, t *parallel.Thread, lo, hi int) {
 			q.transformInput(t, lo, hi)
 			q.transformGradient(t, lo, hi)
 		})
@@ -96,18 +97,18 @@ func (q *squares) convolve() {
 	parallel.For(n, outerWork(n, time.Duration(n)*q.productTime()), *q, squares.convolveChunks)
 }
 
-// convolveChunks computes the result for the chunks of images [lo, hi).
+// convolveChunks computes the result for the chunks [lo, hi).
 func (q squares) convolveChunks(t *parallel.Thread, lo, hi int) {
 	q.use(parallel.Scratch(t, q.w))
 	for chunk := lo; chunk < hi; chunk++ {
 		q.seek(chunk)
-		parallel.For(q.n*q.down, transposing(len(q.input)), q, squares.transformInput)
+		parallel.For(q.n, transposing(len(q.input)), q, squares.transformInput)
 		parallel.For(matrices, q.productTime(), q, squares.multiply)
-		parallel.For(q.n*q.down, transposing(len(q.sums)), q, squares.transformResult)
+		parallel.For(q.n, transposing(len(q.sums)), q, squares.transformResult)
 	}
 }
 
-// productTime estimates the time of the Winograd algorithm's 16 matrix multiplications for one chunk of images.
+// productTime estimates the time of the Winograd algorithm's 16 matrix multiplications for one chunk.
 func (q *squares) productTime() time.Duration {
 	return parallel.Products(matrices * q.high * q.from.channels * q.to.channels)
 }
@@ -118,24 +119,24 @@ func (q squares) multiply(t *parallel.Thread, lo, hi int) {
 	depth, channels := q.from.channels, q.to.channels
 	for i := lo; i < hi; i++ {
 		p := gemm.Product{
-			M: q.n * q.down * q.across, N: channels, K: depth, Alpha: 1,
-			A: q.input[i*q.high*depth:], LDA: depth, B: q.filter[i*depth*channels:], LDB: channels, C: q.sums[i*q.high*channels:], LDC: channels,
+			M: q.n * q.across, N: channels, K: depth, Alpha: 1,
+			A: q.input[i*q.matrix(depth):], LDA: depth, B: q.filter[i*depth*channels:], C: q.sums[i*q.matrix(channels):], LDC: channels,
 		}
 		if i == side+1 { // this matrix contributes exactly once to each of the four output pixels
 			p.Bias = q.bias
 		}
-		gemm.Multiply(&parallel.Scratch(t, q.w).product, p)
+		packed.Multiply(&parallel.Scratch(t, q.w).product, p)
 	}
 }
 
-// multiplyGradient adds the current images' contribution to the Winograd-transformed filter gradient in q.filter.
+// multiplyGradient adds the current chunk's contribution to the Winograd-transformed filter gradient in q.filter.
 // That gradient consists of 16 matrices, and [lo, hi) is a range of them.
 func (q squares) multiplyGradient(t *parallel.Thread, lo, hi int) {
 	in, out := q.from.channels, q.to.channels
 	for i := lo; i < hi; i++ {
 		p := gemm.Product{
-			M: in, N: out, K: q.n * q.down * q.across, TransA: true, Alpha: 1,
-			A: q.input[i*q.high*in:], LDA: in, B: q.sums[i*q.high*out:], LDB: out, C: q.filter[i*in*out:], LDC: out,
+			M: in, N: out, K: q.n * q.across, TransA: true, Alpha: 1,
+			A: q.input[i*q.matrix(in):], LDA: in, B: q.sums[i*q.matrix(out):], LDB: out, C: q.filter[i*in*out:], LDC: out,
 		}
 		if q.first > 0 {
 			p.Beta = 1
@@ -164,35 +165,40 @@ func (l *level) transformFilter(w *Workspace, s Shape, filter []float32, channel
 	parallel.For(channels/l.lanes, transposing(size), filterTransform{l, w, s.In, s.Out, filter}, loop)
 }
 
-// forward computes the filter's Winograd transform for the forward pass: 16 matrices of input channels × output
-// channels. [lo, hi) is a range of input channels, in units of one SIMD vector.
+// forward computes the filter's Winograd transform for the forward pass: 16 packed matrices of input channels ×
+// output channels. [lo, hi) is a range of input channels, in units of one SIMD vector.
 func (f filterTransform) forward(t *parallel.Thread, lo, hi int) {
 	lanes, matrix := f.l.lanes, f.in*f.out
 	turned := grow(&parallel.Scratch(t, f.w).source, lanes*winogradPlaces*f.out)
-	s := sandwich{fromRow: 4 * 3 * f.out, fromCol: 4 * f.out, toRow: 4 * side * matrix, toCol: 4 * matrix, vectors: f.out / lanes}
+	s := sandwich{fromRow: 4 * 3 * f.out, fromCol: 4 * f.out, toRow: 4 * side * matrix, toCol: 4 * matrix}
 	for first := lo * lanes; first < hi*lanes; first += lanes {
 		f.l.transpose(turned, f.out, f.filter[first*winogradPlaces:], f.in*winogradPlaces, f.out, lanes*winogradPlaces)
 		for c := range lanes {
-			s.from, s.to = &turned[c*winogradPlaces*f.out], &f.w.filter[(first+c)*f.out]
-			f.l.filterMatrix(&s)
+			f.row(&s, turned[c*winogradPlaces*f.out:], packed.Layout{K: f.in, N: f.out}, first+c)
 		}
 	}
 }
 
 // rotated computes the Winograd transform of the filter rotated by 180°, which maps the output gradient to the
-// input gradient. The transform is 16 matrices of output channels × input channels. [lo, hi) is a range of output
-// channels, in units of one SIMD vector.
+// input gradient. The transform is 16 packed matrices of output channels × input channels. [lo, hi) is a range of
+// output channels, in units of one SIMD vector.
 func (f filterTransform) rotated(t *parallel.Thread, lo, hi int) {
 	lanes, matrix := f.l.lanes, f.in*f.out
 	turned := grow(&parallel.Scratch(t, f.w).source, winogradPlaces*f.in)
-	s := sandwich{
-		from: &turned[(winogradPlaces-1)*f.in], fromRow: -4 * 3 * f.in, fromCol: -4 * f.in,
-		toRow: 4 * side * matrix, toCol: 4 * matrix, vectors: f.in / lanes,
-	}
+	s := sandwich{fromRow: -4 * 3 * f.in, fromCol: -4 * f.in, toRow: 4 * side * matrix, toCol: 4 * matrix}
 	for c := lo * lanes; c < hi*lanes; c++ {
 		f.l.transpose(turned, f.in, f.filter[c*f.in*winogradPlaces:], winogradPlaces, f.in, winogradPlaces)
-		s.to = &f.w.filter[c*f.in]
-		f.l.filterMatrix(&s)
+		f.row(&s, turned[(winogradPlaces-1)*f.in:], packed.Layout{K: f.out, N: f.in}, c)
+	}
+}
+
+// row computes row k of each of the 16 packed matrices. from has one weight per column, for the filter's first
+// position. s has the strides.
+func (f *filterTransform) row(s *sandwich, from []float32, matrix packed.Layout, k int) {
+	for j := 0; j < matrix.N; j += packed.Width {
+		to := matrix.Row(f.w.filter, k, j)
+		s.from, s.to, s.vectors = &from[j], &to[0], len(to)/f.l.lanes
+		f.l.filterMatrix(s)
 	}
 }
 

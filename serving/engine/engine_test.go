@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"math"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -57,6 +58,29 @@ func TestWhatTheEngineCanNotRunIsNamed(t *testing.T) {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}
+}
+
+func TestWeightsAreHeldOnce(t *testing.T) {
+	const size = 8 << 20
+	heap := func() int {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int(stats.HeapAlloc)
+	}
+	before := heap()
+	m := model("MatMul", []onnx.Tensor{{Name: "w", Type: onnx.Float32, Shape: []int{2, size / 8}, Data: make([]byte, size)}}, "x", "w")
+	e, err := Load(m)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(m.Tensors[0].Data) != size {
+		t.Error("Load has changed the caller's model")
+	}
+	if held := heap() - before; held > size*3/2 {
+		t.Errorf("the engine holds %d bytes for %d bytes of weights", held, size)
+	}
+	runtime.KeepAlive(e)
 }
 
 // Whole numbers beyond 2²⁴, which a float32 doesn't hold, are computed as they are.

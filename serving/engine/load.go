@@ -42,6 +42,9 @@ func load(m *onnx.Model) (*loaded, error) {
 	if l.constants, err = translate.NewConstants(m); err != nil {
 		return nil, err
 	}
+	for i := range m.Tensors {
+		m.Tensors[i].Data = nil // the constants have their own copy, and Simplify has copied the list
+	}
 	declared, err := declared(m)
 	if err != nil {
 		return nil, err

@@ -19,11 +19,11 @@ import (
 // values that are computed from constants alone. All programs translated from the model share it. It is safe for
 // concurrent use.
 type Constants struct {
-	byName map[string]Value
-
 	filters conv.Filters
 
 	mu      sync.Mutex
+	byName  map[string]Value
+	packed  map[string]*packedWeight
 	results map[folded][]float32
 	texts   []string
 	number  map[string]int64
@@ -39,7 +39,10 @@ type folded struct {
 
 // NewConstants reads the constants of m.
 func NewConstants(m *onnx.Model) (*Constants, error) {
-	c := &Constants{byName: make(map[string]Value), results: make(map[folded][]float32), number: make(map[string]int64)}
+	c := &Constants{
+		byName: make(map[string]Value), packed: make(map[string]*packedWeight),
+		results: make(map[folded][]float32), number: make(map[string]int64),
+	}
 	return c, c.add(m)
 }
 
@@ -99,9 +102,15 @@ func (c *Constants) of(n *onnx.Node) (Value, error) {
 }
 
 func (c *Constants) named(name string) (Value, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	v, ok := c.byName[name]
 	if !ok {
 		return v, fmt.Errorf("%s has no value", name)
+	}
+	if v.data == nil { // another translation has packed it
+		v.data = c.packed[name].unpacked()
+		c.byName[name] = v
 	}
 	v.kept = true
 	return v, nil

@@ -80,33 +80,45 @@ func (g *graph) maxPoolValues(x Value, o op.MaxPool2D) (Value, error) {
 		return x, err
 	}
 	height, width := x.Shape[2], x.Shape[3]
+	padded := width + 2*o.Padding[1]
 	planes := func(c *op.Call, t *parallel.Thread, lo, hi int) {
-		line := parallel.Scratch(t, c.Work).Floats(width)
-		x, out := c.In[0].Data[lo*height*width:hi*height*width], c.Out.Data[lo*to[2]*to[3]:]
-		for ; len(x) > 0; x = x[height*width:] {
+		size := to[2] * padded
+		memory := parallel.Scratch(t, c.Work).Floats(2 * size)
+		lines, windows := memory[:size], memory[size:][:size-o.Kernel[1]+1]
+		for i := range lines {
+			lines[i] = float32(math.Inf(-1)) // stays in the padding
+		}
+		for p := lo; p < hi; p++ {
+			x, out := c.In[0].Data[p*height*width:], c.Out.Data[p*to[2]*to[3]:]
 			for i := range to[2] {
 				top := i*o.Stride[0] - o.Padding[0]
 				from, end := max(top, 0), min(top+o.Kernel[0], height)
-				copy(line, x[from*width:])
-				for y := from + 1; y < end; y++ {
-					kernels.FoldInto(kernels.Max, kernels.Float32, bytesOf(line), bytesOf(line), bytesOf(x[y*width:][:width]))
+				maxOf(lines[i*padded+o.Padding[1]:][:width], x[from*width:], end-from, width)
+			}
+			maxOf(windows, lines, o.Kernel[1], 1)
+			for i := range to[2] {
+				row, from, stride := out[i*to[3]:][:to[3]], windows[i*padded:], o.Stride[1]
+				for j := range row {
+					row[j] = from[j*stride]
 				}
-				for j := range out[:to[3]] {
-					left := j*o.Stride[1] - o.Padding[1]
-					under := line[max(left, 0):min(left+o.Kernel[1], width)]
-					most := under[0]
-					for _, v := range under[1:] {
-						most = max(most, v)
-					}
-					out[j] = most
-				}
-				out = out[to[3]:]
 			}
 		}
 	}
 	run := func(c *op.Call) { parallel.For(to[0]*to[1], 4*parallel.Elements(len(c.In[0].Data)), c, planes) }
 	v, err := g.compute("highest", Value{Type: x.Type, Held: Float, Shape: to}, firstOnly([]op.Shape{x.Shape}), run, x)
 	return g.line(v, err, axes)
+}
+
+// maxOf sets dst to the element-wise maximum of n vectors that start step elements apart in x.
+func maxOf(dst, x []float32, n, step int) {
+	most := x[:len(dst)]
+	if n == 1 {
+		copy(dst, most)
+	}
+	for i := 1; i < n; i++ {
+		kernels.FoldInto(kernels.Max, kernels.Float32, bytesOf(dst), bytesOf(most), bytesOf(x[i*step:][:len(dst)]))
+		most = dst
+	}
 }
 
 // numbered converts MaxPool's indices of maxima from offsets within one channel to flat indices into the input,

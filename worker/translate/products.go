@@ -14,26 +14,38 @@ func products() family {
 	return family{
 		"Gemm": gemmNode,
 		"MatMul": func(g *graph, n *onnx.Node) error {
-			in, err := g.operands(n, 2)
+			x, w, err := g.factors(n, false)
 			if err != nil {
 				return err
 			}
-			if done, err := g.biased(n, in[0], in[1]); done || err != nil {
+			if done, err := g.biased(n, x, w); done || err != nil {
 				return err
 			}
-			v, err := g.matmul(in[0], in[1])
+			v, err := g.matmul(x, w)
 			return g.result(n, v, err)
 		},
 	}
 }
 
+// factors returns the two matrices that node n multiplies. If w is packed, it is already transposed as n requires.
+func (g *graph) factors(n *onnx.Node, transposed bool) (x, w Value, err error) {
+	if x, err = g.in(n, 0); err != nil {
+		return x, w, err
+	}
+	w, ok := g.weight(n, transposed)
+	if !ok {
+		w, err = g.in(n, 1)
+	}
+	return x, w, err
+}
+
 // gemmNode translates Gemm. It uses op.Linear if the node has the form of a linear layer.
 func gemmNode(g *graph, n *onnx.Node) error {
-	in, err := g.operands(n, 2)
+	transposed := integer(n, "transB", 0) != 0
+	x, w, err := g.factors(n, transposed)
 	if err != nil {
 		return err
 	}
-	x, w := in[0], in[1]
 	if len(x.Shape) != 2 || len(w.Shape) != 2 {
 		return fmt.Errorf("a product of %v and %v: want two matrices", x.Shape, w.Shape)
 	}
@@ -43,7 +55,7 @@ func gemmNode(g *graph, n *onnx.Node) error {
 		}
 	}
 	alpha, beta := float(n, "alpha", 1), float(n, "beta", 1)
-	if integer(n, "transB", 0) != 0 {
+	if transposed && !w.packed {
 		if w.parameter && alpha == 1 && beta == 1 {
 			if done, err := g.linearTransposed(n, x, w); done || err != nil {
 				return err
@@ -110,10 +122,10 @@ func (g *graph) linear(n *onnx.Node, o op.Linear, x, w Value, bias ...Value) err
 	}
 	if next := g.follower(n, "Relu"); next != nil {
 		o.ReLU = true
-		v, err := g.apply(o, in...)
+		v, err := g.applyLinear(o, in...)
 		return g.absorb(n, next, v, err)
 	}
-	v, err := g.apply(o, in...)
+	v, err := g.applyLinear(o, in...)
 	return g.result(n, v, err)
 }
 
@@ -166,7 +178,7 @@ func (g *graph) matrices(a, b Value) (Value, error) {
 		return a, fmt.Errorf("a product of %v and %v: sizes don't match", a.Shape, b.Shape)
 	}
 	if t == onnx.Float32 && len(b.Shape) == 2 {
-		return g.apply(op.Linear{}, a, b)
+		return g.applyLinear(op.Linear{}, a, b)
 	}
 	outer, err := common(a.Shape[:len(a.Shape)-2], b.Shape[:len(b.Shape)-2])
 	if err != nil {
@@ -257,7 +269,7 @@ func (g *graph) biased(n *onnx.Node, x, w Value) (done bool, err error) {
 	if relu := g.reader(plus.Out[0], "Relu"); relu != nil {
 		o.ReLU, last = true, relu
 	}
-	v, err := g.apply(o, x, w, bias)
+	v, err := g.applyLinear(o, x, w, bias)
 	if err != nil {
 		return false, err
 	}

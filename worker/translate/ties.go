@@ -17,7 +17,7 @@ func tiesOf(o op.Op, in []op.Shape) [][]int {
 		return aligned(in, len(in[0])-1)
 	case op.SoftmaxAlong:
 		return aligned(in, o.Axis)
-	case op.Linear:
+	case op.Linear, packedLinear:
 		return aligned(in, len(in[0])-1)
 	case op.Product:
 		return productTies(in)

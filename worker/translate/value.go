@@ -16,10 +16,11 @@ type Value struct {
 	Held  Held
 	Shape op.Shape
 
-	of   program.Value
-	rows rowLayout
-	data []float32 // the elements of a constant; nil for a value that is computed at run time
-	kept bool      // a constant of the model, which its other programs share
+	of     program.Value
+	rows   rowLayout
+	data   []float32 // the elements of a constant; nil for a value that is computed at run time
+	kept   bool      // a constant of the model, which its other programs share
+	packed bool      // data is in the layout of package packed (see graph.weight)
 
 	parameter bool // the value is a trainable parameter
 	learns    bool // the value depends on a parameter

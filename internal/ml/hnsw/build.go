@@ -2,8 +2,8 @@ package hnsw
 
 import (
 	"slices"
-	"sync"
-	"sync/atomic"
+
+	"github.com/gorun-ml/gorun/internal/sys/tasks"
 )
 
 // Limits on a batch of rows to insert. The rows of one batch cannot link to each other, so a batch is at most
@@ -177,31 +177,9 @@ func (g *Graph) searchers(share Share) []*Searcher {
 	return all
 }
 
-// each calls f for the tasks in [0, n) that are assigned to this rank, round-robin. It uses one goroutine per
+// each calls f for the tasks in [0, n) that are assigned to this rank, round-robin. It uses one thread per
 // searcher, and stops early if p.Err returns an error.
 func (p Share) each(n int, searchers []*Searcher, f func(s *Searcher, i int)) error {
 	mine := (n - p.Rank + p.Size - 1) / p.Size
-	var begun atomic.Int64
-	work := func(s *Searcher) bool {
-		k := int(begun.Add(1)) - 1
-		if k < mine {
-			f(s, p.Rank+k*p.Size)
-		}
-		return k < mine
-	}
-	var threads sync.WaitGroup
-	defer threads.Wait()
-	for _, s := range searchers[1:max(min(len(searchers), mine), 1)] {
-		threads.Go(func() {
-			for work(s) {
-			}
-		})
-	}
-	for work(searchers[0]) {
-		if err := p.Err(); err != nil {
-			begun.Store(int64(mine))
-			return err
-		}
-	}
-	return nil
+	return tasks.Run(mine, len(searchers), func(k, thread int) { f(searchers[thread], p.Rank+k*p.Size) }, p.Err)
 }

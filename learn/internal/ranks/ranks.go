@@ -3,39 +3,15 @@
 package ranks
 
 import (
-	"sync"
-	"sync/atomic"
-
+	"github.com/gorun-ml/gorun/internal/sys/tasks"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Each calls f for n tasks, using up to the given number of goroutines on this rank. It stops early with an error
-// when a rank is lost, so that recovery does not wait for useless work. It is not collective.
+// Each calls f for n tasks, on up to the given number of this rank's threads. It stops early with an error when a
+// rank is lost, so that recovery does not wait for useless work. It is not collective.
 func Each(s *worker.Session, n, threads int, f func(task, thread int)) error {
-	var next atomic.Int64
-	work := func(thread int) bool {
-		task := int(next.Add(1) - 1)
-		if task < n {
-			f(task, thread)
-		}
-		return task < n
-	}
-	var others sync.WaitGroup
-	defer others.Wait()
-	for thread := 1; thread < min(threads, n); thread++ {
-		others.Go(func() {
-			for work(thread) {
-			}
-		})
-	}
-	for work(0) {
-		if err := s.AllSum(); err != nil { // an empty sum only checks whether the generation has ended
-			next.Store(int64(n))
-			return err
-		}
-	}
-	return nil
+	return tasks.Run(n, threads, f, func() error { return s.AllSum() }) // an empty sum only checks whether the generation has ended
 }
 
 // Gather all-gathers a variable-length message from each rank and returns the messages, indexed by rank. It is

@@ -134,7 +134,7 @@ func (c *Cursor) Select(leaf int, texts bool) (int, error) {
 	return len(c.streams) - 1, nil
 }
 
-// Seek sets the row at which Read continues. It costs as much as reading the row group up to that row.
+// Seek sets the row at which Read continues. It decompresses the row group up to that row.
 func (c *Cursor) Seek(row int) error {
 	groups := c.groups
 	for c.row = 0; len(groups) > 0 && c.row+int(groups[0].NumRows()) <= row; groups = groups[1:] {
@@ -144,21 +144,23 @@ func (c *Cursor) Seek(row int) error {
 		s.close()
 		*s = stream{column: s.column, width: s.width, texts: s.texts, groups: groups, row: c.row}
 	}
-	for c.row < min(row, c.Rows) {
-		if _, err := c.Read(min(row-c.row, 4096)); err != nil {
-			return err
-		}
-	}
-	return nil
+	skipped := max(min(row, c.Rows)-c.row, 0)
+	c.row += skipped
+	return c.each(func(s *stream) error { return s.skip(skipped) })
 }
 
 // Read decodes the next rows and returns their count, which is less than requested at the end of the file.
 func (c *Cursor) Read(rows int) (int, error) {
 	rows = min(rows, c.Rows-c.row)
 	c.row += rows
-	return rows, recovered(func() error {
+	return rows, c.each(func(s *stream) error { return s.advance(rows) })
+}
+
+// each calls do for each selected column, and returns the first error.
+func (c *Cursor) each(do func(*stream) error) error {
+	return recovered(func() error {
 		for _, s := range c.streams {
-			if err := s.advance(rows); err != nil {
+			if err := do(s); err != nil {
 				return fmt.Errorf("column %q: %w", s.name, err)
 			}
 		}

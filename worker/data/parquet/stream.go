@@ -1,16 +1,19 @@
 package parquet
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strconv"
 
 	"github.com/parquet-go/parquet-go"
 )
 
-// stream decodes one Parquet column for a Cursor, page by page, into a buffer of numbers or strings.
+// stream decodes one Parquet column for a Cursor into a buffer of numbers or strings. It converts only the rows that
+// are asked for, so that the buffers of many columns stay in the CPU cache. Lists are converted a page at a time.
 type stream struct {
 	column
 	width int // values per row
@@ -18,6 +21,9 @@ type stream struct {
 
 	groups []parquet.RowGroup // not yet started
 	pages  parquet.Pages      // of the current row group; nil between groups
+	page   parquet.Page       // the current page, or nil
+	left   int                // number of its values, including nulls, that are not yet in the buffer
+	levels []byte             // their definition levels; nil if the page has no nulls
 
 	numbers  []float32
 	words    []string
@@ -25,14 +31,17 @@ type stream struct {
 	ready    int // number of complete rows in the buffer
 	row      int // file index of the row after the complete rows
 
-	listed bool // a list is in progress
-	length int  // its length so far
+	listed   bool      // a list is in progress
+	length   int       // its length so far
+	elements []float32 // the non-null values of a page of lists
 
 	asNumbers decoder[float32]
 	asWords   decoder[string]
 }
 
 func (s *stream) close() {
+	parquet.Release(s.page)
+	s.page, s.left = nil, 0
 	if s.pages != nil {
 		s.pages.Close() // read-only, so the error doesn't matter
 		s.pages = nil
@@ -41,7 +50,7 @@ func (s *stream) close() {
 
 // advance makes the next rows available in the buffer as the range [s.from, s.to), and decodes more pages as
 // needed.
-func (s *stream) advance(rows int) error {
+func (s *stream) advance(rows int) (err error) {
 	if s.to+rows > s.ready {
 		if s.texts {
 			s.words = append(s.words[:0], s.words[s.to:]...)
@@ -51,24 +60,13 @@ func (s *stream) advance(rows int) error {
 		s.ready, s.to = s.ready-s.to, 0
 	}
 	for s.to+rows > s.ready {
-		if s.pages == nil {
-			if len(s.groups) == 0 {
-				return fmt.Errorf("ends after %d rows: the file is damaged", s.row)
-			}
-			group := s.groups[0]
-			s.groups = s.groups[1:]
-			if group.NumRows() == 0 {
-				continue
-			}
-			s.pages = group.ColumnChunks()[s.leaf.Index()].Pages()
-		}
-		page, err := s.pages.ReadPage()
-		if errors.Is(err, io.EOF) {
-			s.close()
-			err = s.endList()
-		} else if err == nil {
-			err = s.take(page)
-			parquet.Release(page)
+		switch {
+		case s.left == 0:
+			err = s.nextPage()
+		case s.leaf.MaxRepetitionLevel() > 0:
+			err = s.takeLists()
+		default:
+			s.take(min(s.left, s.to+rows-s.ready))
 		}
 		if err != nil {
 			return err
@@ -78,29 +76,91 @@ func (s *stream) advance(rows int) error {
 	return nil
 }
 
-// take decodes a Parquet page and appends its values to the stream's buffer.
-func (s *stream) take(page parquet.Page) error {
-	levels, full := page.DefinitionLevels(), byte(s.leaf.MaxDefinitionLevel())
-	none := float32(math.NaN())
-	if s.texts {
-		present, err := s.asWords.decode(page, s.word)
-		if err != nil {
-			return err
+// nextPage reads the column's next page. At the end of a row group, it only completes the last row.
+func (s *stream) nextPage() error {
+	for s.pages == nil {
+		if len(s.groups) == 0 {
+			return fmt.Errorf("ends after %d rows: the file is damaged", s.row)
 		}
-		s.words = spread(s.words, present, levels, full, "")
-		s.row, s.ready = s.row+len(s.words)-s.ready, len(s.words)
-		return nil
+		if group := s.groups[0]; group.NumRows() != 0 {
+			s.pages = group.ColumnChunks()[s.leaf.Index()].Pages()
+		}
+		s.groups = s.groups[1:]
 	}
-	present, err := s.pageNumbers(page)
+	page, err := s.pages.ReadPage()
+	if errors.Is(err, io.EOF) {
+		s.close()
+		return s.endList()
+	}
 	if err != nil {
 		return err
 	}
-	if s.leaf.MaxRepetitionLevel() == 0 {
-		s.numbers = spread(s.numbers, present, levels, full, none)
-		s.row, s.ready = s.row+len(s.numbers)-s.ready, len(s.numbers)
-		return nil
+	parquet.Release(s.page)
+	s.page, s.levels = page, nil
+	if page.NumNulls() > 0 {
+		s.levels = page.DefinitionLevels()
 	}
-	for i, repetition := range page.RepetitionLevels() {
+	if s.texts {
+		err = s.asWords.load(page, s.pageWords)
+	} else {
+		err = s.asNumbers.load(page, s.pageNumbers)
+	}
+	if err == nil {
+		s.left = int(page.NumValues())
+	}
+	return err
+}
+
+// take appends the next rows of the current page to the buffer. The column must not have lists.
+func (s *stream) take(rows int) {
+	levels, present := s.consume(rows)
+	full := byte(s.leaf.MaxDefinitionLevel())
+	if s.texts {
+		s.words = spread(s.asWords.take(s.words, present), present, levels, full, "")
+	} else {
+		s.numbers = spread(s.asNumbers.take(s.numbers, present), present, levels, full, float32(math.NaN()))
+	}
+	s.ready += rows
+}
+
+// consume moves past the next rows of the current page. It returns their definition levels, or nil if the page has
+// no nulls, and the number of them that are not null.
+func (s *stream) consume(rows int) (levels []byte, present int) {
+	s.left, s.row = s.left-rows, s.row+rows
+	if s.levels == nil {
+		return nil, rows
+	}
+	levels, s.levels = s.levels[:rows], s.levels[rows:]
+	return levels, bytes.Count(levels, []byte{byte(s.leaf.MaxDefinitionLevel())})
+}
+
+// skip moves past the first rows of a new stream. Only lists need to be copied to the buffer.
+func (s *stream) skip(rows int) (err error) {
+	for rows > 0 && err == nil {
+		n := min(rows, s.left)
+		switch {
+		case s.leaf.MaxRepetitionLevel() > 0:
+			n = min(rows, 1024)
+			err = s.advance(n)
+		case n == 0:
+			err = s.nextPage()
+		default:
+			_, present := s.consume(n)
+			s.asNumbers.taken += present
+			s.asWords.taken += present
+		}
+		rows -= n
+	}
+	return err
+}
+
+// takeLists appends all values of the current page to the buffer. The column must have lists.
+func (s *stream) takeLists() error {
+	levels, full := s.page.DefinitionLevels(), byte(s.leaf.MaxDefinitionLevel())
+	s.elements = s.asNumbers.take(s.elements[:0], bytes.Count(levels, []byte{full}))
+	s.left = 0
+	present := s.elements
+	for i, repetition := range s.page.RepetitionLevels() {
 		if repetition == 0 {
 			if err := s.endList(); err != nil {
 				return err
@@ -110,7 +170,7 @@ func (s *stream) take(page parquet.Page) error {
 		if levels[i] == full {
 			s.numbers, present, s.length = append(s.numbers, present[0]), present[1:], s.length+1
 		} else if int(levels[i]) >= s.element {
-			s.numbers, s.length = append(s.numbers, none), s.length+1
+			s.numbers, s.length = append(s.numbers, float32(math.NaN())), s.length+1
 		}
 	}
 	return nil
@@ -131,49 +191,53 @@ func (s *stream) endList() error {
 	return nil
 }
 
-// spread appends a page's non-null values to out, with a placeholder (none) inserted for each null. levels holds
-// the Parquet definition levels, in which any level other than full marks a null.
-func spread[T any](out, values []T, levels []byte, full byte, none T) []T {
-	if len(levels) <= len(values) {
-		return append(out, values...)
+// spread inserts a placeholder (none) for each null among the last present values of out. levels holds the Parquet
+// definition levels of those values and nulls, in which any level other than full marks a null.
+func spread[T any](out []T, present int, levels []byte, full byte, none T) []T {
+	if len(levels) <= present {
+		return out
 	}
-	for _, level := range levels {
+	out = append(out, make([]T, len(levels)-present)...)
+	last := out[len(out)-len(levels):]
+	for i, level := range slices.Backward(levels) {
 		if level == full {
-			out, values = append(out, values[0]), values[1:]
+			present--
+			last[i] = last[present]
 		} else {
-			out = append(out, none)
+			last[i] = none
 		}
 	}
 	return out
 }
 
-// pageNumbers returns the non-null values of a page. Plain float pages are converted in bulk.
-func (s *stream) pageNumbers(page parquet.Page) ([]float32, error) {
-	kind := s.leaf.Type().Kind()
-	if page.Dictionary() != nil || kind != parquet.Float && kind != parquet.Double {
-		return s.asNumbers.decode(page, s.float)
-	}
-	data := page.Data()
-	if kind == parquet.Float {
+// pageNumbers returns the non-null values of a page without a dictionary. Floats stay in the page's memory, and other
+// types are appended to the empty slice out. Doubles and plain integers are converted in bulk.
+func (s *stream) pageNumbers(out []float32, page parquet.Page) ([]float32, error) {
+	switch data, kind := page.Data(), s.leaf.Type().Kind(); {
+	case kind == parquet.Float:
 		return data.Float(), nil
+	case kind == parquet.Double:
+		return appendRounded(out, data.Double()), nil
+	case kind == parquet.Int32 && s.kind == plain:
+		return appendRounded(out, data.Int32()), nil
+	case kind == parquet.Int64 && s.kind == plain:
+		return appendRounded(out, data.Int64()), nil
 	}
-	out := s.asNumbers.values[:0]
-	for _, x := range data.Double() {
-		out = append(out, float32(x))
-	}
-	s.asNumbers.values = out
-	return out, nil
+	return appendConverted(out, page, func(v parquet.Value) (float32, error) { return s.number(v, true) })
 }
 
-// float converts a Parquet value to float32. Unlike logicalType.number, it allows infinities.
-func (s *stream) float(v parquet.Value) (float32, error) {
-	switch v.Kind() {
-	case parquet.Float:
-		return v.Float(), nil
-	case parquet.Double:
-		return float32(v.Double()), nil
+// appendRounded appends values to out, rounded as by logicalType.number. It allows infinities.
+func appendRounded[T int32 | int64 | float64](out []float32, values []T) []float32 {
+	out = slices.Grow(out, len(values))
+	for _, x := range values {
+		out = append(out, float32(float64(x)))
 	}
-	return s.number(v, true)
+	return out
+}
+
+// pageWords appends the non-null values of a page without a dictionary to out, as text.
+func (s *stream) pageWords(out []string, page parquet.Page) ([]string, error) {
+	return appendConverted(out, page, s.word)
 }
 
 // word formats a Parquet value as a string. Unlike logicalType.text, it accepts floats in any column.
@@ -187,48 +251,15 @@ func (s *stream) word(v parquet.Value) (string, error) {
 	return s.text(v)
 }
 
-// decoder converts the values of Parquet pages to T. For dictionary-encoded pages, it converts each dictionary only
-// once.
-type decoder[T any] struct {
-	dictionary      parquet.Dictionary
-	entries, values []T
-	buffer          []parquet.Value
-}
-
-// decode converts the non-null values of a page and returns them. The result is valid until the next call.
-func (d *decoder[T]) decode(page parquet.Page, convert func(parquet.Value) (T, error)) ([]T, error) {
-	d.values = d.values[:0]
-	if page.NumNulls() == page.NumValues() {
-		return nil, nil
-	}
-	dictionary := page.Dictionary()
-	if dictionary == nil {
-		if d.buffer == nil {
-			d.buffer = make([]parquet.Value, 256)
+// appendConverted converts the non-null values of a page one by one, and appends them to out.
+func appendConverted[T any](out []T, page parquet.Page, convert func(parquet.Value) (T, error)) ([]T, error) {
+	err := pageValues(page.Values(), make([]parquet.Value, 256), func(v parquet.Value) error {
+		if v.IsNull() {
+			return nil
 		}
-		err := pageValues(page.Values(), d.buffer, func(v parquet.Value) error {
-			if v.IsNull() {
-				return nil
-			}
-			x, err := convert(v)
-			d.values = append(d.values, x)
-			return err
-		})
-		return d.values, err
-	}
-	if dictionary != d.dictionary {
-		d.dictionary, d.entries = dictionary, d.entries[:0]
-		for i := range int32(dictionary.Len()) {
-			x, err := convert(dictionary.Index(i))
-			if err != nil {
-				return nil, err
-			}
-			d.entries = append(d.entries, x)
-		}
-	}
-	indices := page.Data()
-	for _, i := range indices.Int32() {
-		d.values = append(d.values, d.entries[i])
-	}
-	return d.values, nil
+		x, err := convert(v)
+		out = append(out, x)
+		return err
+	})
+	return out, err
 }

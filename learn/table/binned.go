@@ -88,21 +88,39 @@ func (b *Bins) searches() []search {
 
 // bin looks up the histogram bin of every stride-th element of values and stores the bins in its first argument.
 // The last argument is the bin to use for missing values.
+//
+// It runs one step of the binary search for many values before the next step, so that their loads overlap.
 func (e *search) bin(to []uint8, values []float32, stride int, none uint8) {
-	for i := range to {
-		v := values[i*stride]
-		key := int64(keyOf(v))
-		at := uint8((int64(e[127])-key)>>63) & 128
-		at |= uint8((int64(e[at|63])-key)>>63) & 64
-		at |= uint8((int64(e[at|31])-key)>>63) & 32
-		at |= uint8((int64(e[at|15])-key)>>63) & 16
-		at |= uint8((int64(e[at|7])-key)>>63) & 8
-		at |= uint8((int64(e[at|3])-key)>>63) & 4
-		at |= uint8((int64(e[at|1])-key)>>63) & 2
-		at |= uint8((int64(e[at])-key)>>63) & 1
-		if missing(v) {
-			at = none
+	var probes [256]probe
+	for first := 0; first < len(to); first += len(probes) {
+		some, values := probes[:min(len(probes), len(to)-first)], values[first*stride:]
+		for i := range some {
+			some[i] = probe{key: keyOf(values[i*stride])}
 		}
-		to[i] = at
+		for step := uint32(128); step > 0; step /= 2 {
+			e.narrow(some, step)
+		}
+		for i, p := range some {
+			to[first+i] = uint8(p.bin)
+			if missing(values[i*stride]) {
+				to[first+i] = none
+			}
+		}
+	}
+}
+
+// A probe is the state of the binary search for one value's bin.
+type probe struct {
+	key int32
+	bin uint32 // not a byte, because loading a byte waits for the store to its neighbor on some CPUs
+}
+
+// narrow runs one step of the binary search for each probe. A key's bin is in [bin, bin+2·step) before, and in
+// [bin, bin+step) afterwards.
+//
+//go:noinline
+func (e *search) narrow(probes []probe, step uint32) {
+	for i, p := range probes {
+		probes[i].bin = p.bin | uint32((int64(e[uint8(p.bin+step-1)])-int64(p.key))>>63)&step
 	}
 }

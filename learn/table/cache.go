@@ -31,6 +31,7 @@ import (
 type cache struct {
 	dir     string
 	release func()
+	writers sync.Pool // of *bufio.Writer
 
 	mu     sync.Mutex
 	arrays map[string][][]byte // by path
@@ -163,6 +164,10 @@ func cacheFileOptions() atomicfile.Options {
 	return atomicfile.Options{Perm: 0o600, TempPrefix: "draft", Durability: atomicfile.SyncNone}
 }
 
+// writeBytes is the size of the buffer for writing a cache file. Large aligned writes let Linux use large pages in its
+// page cache, which are cheaper to fill and to map.
+const writeBytes = 256 << 10
+
 // write creates a temporary file in the cache directory and calls fill to write its arrays. It leaves no file
 // behind on failure.
 func (c *cache) write(fill func(*tempPart) error) (*tempPart, error) {
@@ -170,7 +175,13 @@ func (c *cache) write(fill func(*tempPart) error) (*tempPart, error) {
 	if err != nil {
 		return nil, c.failed(err)
 	}
-	d := &tempPart{file: f, to: bufio.NewWriterSize(f, 64<<10)}
+	to, ok := c.writers.Get().(*bufio.Writer)
+	if !ok {
+		to = bufio.NewWriterSize(nil, writeBytes)
+	}
+	to.Reset(f)
+	defer c.writers.Put(to)
+	d := &tempPart{file: f, to: to}
 	err = fill(d)
 	for _, n := range append(d.lengths, len(d.lengths)) {
 		d.to.Write(binary.LittleEndian.AppendUint64(d.to.AvailableBuffer(), uint64(n)))

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/learn/internal/ranks"
 	"github.com/gorun-ml/gorun/worker"
@@ -115,7 +116,7 @@ func takeCensus(s *worker.Session, files []*file, o *Options) (*census, error) {
 	}
 	const n = len(span{})
 	least, greatest := slices.Repeat([]int64{math.MaxInt64}, n*len(items)), slices.Repeat([]int64{math.MinInt64}, n*len(items))
-	buffers := make([][]byte, threads())
+	buffers := make([][]byte, parallel.Threads())
 	if err := together(s, "checking "+title(files), first, end, len(buffers), func(thread, i int) (err error) {
 		f, at := files[items[i].file], items[i].at
 		buffers[thread], err = f.read(buffers[thread], at, c.length)

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"sync"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/learn/internal/memory"
 	"github.com/gorun-ml/gorun/worker"
@@ -29,6 +29,9 @@ type histogram struct {
 	open   []bool  // per column, whether the current pass counts any of its cells
 	absent []int64 // missing values per column, followed by the number of counted rows
 	first  bool    // this is the first pass
+
+	rows [][]float32 // the dense rows that count is adding
+	own  counter     // for the thread that calls count
 }
 
 // node subdivides a range of keys into consecutive histogram cells that cover 1<<shift keys each. Key k is in cell
@@ -131,71 +134,134 @@ func (h *histogram) divide(c cell, shift uint8) {
 	h.nodes = append(h.nodes, node{base: int64(first) - int64(from), shift: shift, first: int32(first), end: int32(len(h.cells))})
 }
 
-// add counts the nonzero value v of a column, if it falls into a cell that is new in the current pass.
-func (h *histogram) add(column int, v float32) {
-	if missing(v) {
-		if h.first {
-			h.absent[column]++
-		}
-		return
-	}
-	key := keyOf(v)
-	for n := &h.nodes[column]; ; {
-		at := int(n.base + int64(key>>(n.shift&31)))
-		if at >= h.fresh {
-			c := &h.cells[at]
-			c.n, c.least, c.greatest = c.n+1, min(c.least, key), max(c.greatest, key)
-			return
-		}
-		if h.below[at] == 0 {
-			return
-		}
-		n = &h.nodes[h.below[at]]
-	}
+// A descent is a value on its way from its column's root down to the cell that counts it.
+type descent struct{ key, node int32 }
+
+// counter is one thread's scratch memory for counting values.
+type counter struct {
+	columns  []float32 // a few columns of the dense rows, column-major
+	descents []descent
 }
 
 // count adds the values of blocks to the histogram: all rows of sparse blocks, and about the given fraction of the
 // rows of dense blocks. Each thread handles separate columns.
 func (h *histogram) count(blocks []Block, fraction float64) {
 	columns, counted := len(h.open), 0
-	var dense [][]float32
+	h.rows = h.rows[:0]
 	for _, b := range blocks {
-		for k, c := range b.Index {
-			if v := b.Values[k]; v != 0 && h.open[c] {
-				h.add(int(c), v)
-			}
-		}
 		if b.Starts != nil {
+			h.countSparse(b)
 			counted += b.Rows
 			continue
 		}
 		for i := range b.Rows {
 			if fraction >= 1 || float64(mix(uint64(b.First+i))>>11) < fraction*(1<<53) {
-				dense = append(dense, b.Dense[i*columns:][:columns])
+				h.rows = append(h.rows, b.Dense[i*columns:][:columns])
 			}
 		}
 	}
 	if h.first {
-		h.absent[columns] += int64(counted + len(dense))
+		h.absent[columns] += int64(counted + len(h.rows))
 	}
-	var all sync.WaitGroup
-	n := min(threads(), columns, len(dense))
-	for thread := range n {
-		all.Go(func() {
-			const tile = 16 // columns per tile, so that their cells stay in the CPU cache
-			for from, end := columns*thread/n, columns*(thread+1)/n; from < end; from += tile {
-				open := h.open[from:min(from+tile, end)]
-				for _, row := range dense {
-					for c, v := range row[from:][:len(open)] {
-						if open[c] && v != 0 {
-							h.add(from+c, v)
-						}
-					}
-				}
+	if len(h.rows) > 0 {
+		parallel.For(columns, 16*parallel.Elements(columns*len(h.rows)), h, (*histogram).countDense)
+	}
+}
+
+// countSparse adds the stored values of a sparse block.
+func (h *histogram) countSparse(b Block) {
+	descents := h.own.descents[:0]
+	for k, column := range b.Index {
+		switch v := b.Values[k]; {
+		case missing(v) && h.first:
+			h.absent[column]++
+		case !missing(v) && v != 0 && h.open[column]:
+			descents = append(descents, descent{keyOf(v), column})
+		}
+	}
+	h.own.descents = descents
+	h.add(descents)
+}
+
+// countDense adds the columns [lo, hi) of h.rows. It counts one column at a time, so that the column's cells stay in
+// the CPU cache.
+func (h *histogram) countDense(t *parallel.Thread, lo, hi int) {
+	const tile = 16 // columns per cache line
+	c, rows := parallel.Scratch(t, &h.own), len(h.rows)
+	stride := rows | tile // not a power of two, which would map all columns to one cache set
+	c.columns = slices.Grow(c.columns[:0], tile*stride)[:tile*stride]
+	c.descents = slices.Grow(c.descents[:0], rows)[:rows]
+	for from := lo; from < hi; from += tile {
+		open := h.open[from:min(from+tile, hi)]
+		if !slices.Contains(open, true) {
+			continue
+		}
+		transpose(c.columns, stride, h.rows, from, len(open))
+		for k := range open {
+			if !open[k] {
+				continue
 			}
-		})
+			n, gaps := startDescents(c.descents, c.columns[k*stride:][:rows], int32(from+k))
+			if h.first {
+				h.absent[from+k] += gaps
+			}
+			h.add(c.descents[:n])
+		}
 	}
-	all.Wait()
+}
+
+// transpose copies width columns of rows, beginning with the column first, to column-major order. The copies are
+// stride elements apart.
+//
+//go:noinline
+func transpose(to []float32, stride int, rows [][]float32, first, width int) {
+	for i, row := range rows {
+		for k, v := range row[first:][:width] {
+			to[k*stride+i] = v
+		}
+	}
+}
+
+// startDescents writes a descent for each value of a column that is neither zero nor missing. It returns their number,
+// and the number of missing values.
+//
+//go:noinline
+func startDescents(to []descent, values []float32, column int32) (n int, gaps int64) {
+	for _, v := range values {
+		if missing(v) {
+			gaps++
+			continue
+		}
+		key := keyOf(v)
+		to[n] = descent{key, column}
+		n += nonzero(key)
+	}
+	return n, gaps
+}
+
+// nonzero returns 1 if x is not 0, and otherwise 0. It has no branch that could be mispredicted.
+func nonzero(x int32) int { return int(uint32(x|-x) >> 31) }
+
+// add counts the values that fall into a cell that is new in the current pass. It moves all values down one level of
+// the tree at a time, so that their loads overlap. It overwrites descents.
+func (h *histogram) add(descents []descent) {
+	nodes, cells, below, fresh := h.nodes, h.cells, h.below, h.fresh
+	for len(descents) > 0 {
+		n := 0
+		for _, d := range descents {
+			node := &nodes[d.node]
+			at := int(node.base + int64(d.key>>(node.shift&31)))
+			if at >= fresh {
+				c := &cells[at]
+				c.n, c.least, c.greatest = c.n+1, min(c.least, d.key), max(c.greatest, d.key)
+				continue
+			}
+			next := below[at]
+			descents[n] = descent{d.key, next}
+			n += nonzero(next)
+		}
+		descents = descents[:n]
+	}
 }
 
 // total completes a pass over the rows by all-reducing the histogram cells that the pass counted. It is collective.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 )
 
@@ -204,7 +205,7 @@ func appendRuns(sizes, group []int32) []int32 {
 type checksum int64
 
 func checksumOf(b []byte) checksum {
-	return checksum(crc32.ChecksumIEEE(b))<<32 | checksum(crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)))
+	return checksum(crc32.ChecksumIEEE(b))<<32 | checksum(kernels.CRC32C(0, b))
 }
 
 func missing(v float32) bool { return v != v }

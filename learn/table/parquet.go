@@ -1,6 +1,7 @@
 package table
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -25,6 +26,7 @@ type parquetCell struct {
 	offset, width int // position and list length, for an element of a list column
 	numbers       []float32
 	texts         []string
+	column        []float32 // the parsed texts, or one element of each list
 	isText        bool
 	unitless      bool // the field holds percentages, but the file does not declare a unit
 	constant      bool // a partition column, which has the same value in every row
@@ -129,6 +131,50 @@ func (r *parquetRows) fill(sc *scanner) error {
 		}
 	}
 	return nil
+}
+
+// byColumn reports whether scanColumns can read the rows. It cannot if single rows are skipped, grouped or refused.
+func (r *parquetRows) byColumn(sc *schema) bool {
+	return !sc.Skip && sc.Group == "" && !slices.ContainsFunc(r.cells, func(c parquetCell) bool { return c.unitless })
+}
+
+// scanColumns is like scanner.scan, but fills each block a column at a time. Each batch of the cursor is one block.
+func (r *parquetRows) scanColumns(sc *scanner, emit func(Block) error) error {
+	columns := make([][]float32, len(r.cells))
+	for r.row+1 < r.to {
+		if _, err := r.next(); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		for k := range r.cells {
+			columns[k] = r.column(sc, k)
+		}
+		sc.setColumns(columns, r.end-r.first, r.first)
+		r.row = r.end - 1
+		if err := emit(sc.block); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// column returns the values of field k for the rows that the cursor has read last.
+func (r *parquetRows) column(sc *scanner, k int) []float32 {
+	c, rows := &r.cells[k], r.end-r.first
+	if !c.isText && c.width == 1 {
+		return c.numbers
+	}
+	c.column = slices.Grow(c.column[:0], rows)[:rows]
+	for i := range c.column {
+		if c.isText {
+			sc.at.Line = r.first + i
+			c.column[i] = sc.cell(k, c.texts[i])
+		} else {
+			c.column[i] = c.numbers[i*c.width]
+		}
+	}
+	return c.column
 }
 
 func (r *parquetRows) close() { r.cursor.Close() }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 )
@@ -83,7 +84,7 @@ func divide(s *worker.Session, files []*file, c *census, o *Options) (pieces []p
 	}
 
 	found := make([]int64, 2*len(cuts))
-	buffers := make([][]byte, threads())
+	buffers := make([][]byte, parallel.Threads())
 	first, end := portion(s.Rank(), s.Size(), len(cuts))
 	if err := together(s, "dividing "+title(files), first, end, len(buffers), func(thread, i int) (err error) {
 		f := files[pieces[cuts[i].piece].File]

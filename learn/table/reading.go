@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/learn/internal/ranks"
 	"github.com/gorun-ml/gorun/worker"
 )
@@ -45,10 +46,13 @@ type report struct {
 //   - The target is reread as text, to test whether it holds classes (see the type trial).
 const mostReadings = 6
 
-// guess infers the field types from the first block, so that few tables need a second pass.
+// guess infers the field types from the first block, so that few tables need a second pass. Every rank does this, so
+// it reads no rows of a Parquet file that declares the types of all columns.
 func (r *reading) guess() {
 	sc := newScanner(r.schema)
-	_ = r.read(sc, 0, func(Block) error { return errEnough }) // the full pass reports any error again
+	if f := r.files[r.pieces[0].File]; f.format != formatParquet || len(f.head.Constants) > 0 {
+		_ = r.read(sc, 0, func(Block) error { return errEnough }) // the full pass reports any error again
+	}
 	seen := &findings{tallies: make([]tally, len(sc.tallies)), fields: sc.fields, rows: sc.rows}
 	for k := range sc.tallies {
 		seen.tallies[k].add(&sc.tallies[k])
@@ -86,7 +90,7 @@ func (r *reading) scan(s *worker.Session) error {
 	r.discard()
 	first, end := portion(s.Rank(), s.Size(), len(r.pieces))
 	r.first, r.tempParts, r.by, r.scanners = first, make([]*tempPart, end-first), make([]int, end-first), nil
-	for range min(threads(), end-first) {
+	for range min(parallel.Threads(), end-first) {
 		r.scanners = append(r.scanners, newScanner(r.schema))
 	}
 	mine := report{

@@ -1,6 +1,11 @@
 package table
 
-import "github.com/gorun-ml/gorun/worker"
+import (
+	"math"
+
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
+	"github.com/gorun-ml/gorun/worker"
+)
 
 // revision holds the edits that finalize the blocks that one thread has parsed. The edits drop columns, replace the
 // thread's own category codes with the table-wide ones, and renumber sparse column indices and ranking groups.
@@ -26,12 +31,17 @@ func (r *reading) revision(sc *scanner, final []field, shift bool) *revision {
 		}
 	}
 	if r.schema.Target && final[features].Text && r.schema.Fields[features].codes == nil {
-		v.which.Target, v.classes = []float32{0}, map[float32]float32{}
+		v.classes = map[float32]float32{}
 		for code, to := range v.codes[features] {
 			v.classes[float32(code)] = to
 		}
 		for _, value := range r.seen.tallies[features].Distinct {
 			v.classes[value] = float32(final[features].codes[r.schema.Fields[features].class(value)])
+		}
+		for from, to := range v.classes {
+			if math.Float32bits(from) != math.Float32bits(to) { // the labels 0, 1, 2 and so on are final already
+				v.which.Target = []float32{0}
+			}
 		}
 	}
 	if shift {
@@ -72,7 +82,7 @@ func (r *reading) publish(s *worker.Session, id string, final []field, shift boo
 	for _, sc := range r.scanners {
 		revisions = append(revisions, r.revision(sc, final, shift))
 	}
-	return together(s, "storing "+title(r.files), 0, len(r.tempParts), threads(), func(_, i int) error {
+	return together(s, "storing "+title(r.files), 0, len(r.tempParts), parallel.Threads(), func(_, i int) error {
 		d, v, piece := r.tempParts[i], revisions[r.by[i]], r.first+i
 		err := d.revise(v.which, func(b Block) { v.apply(b, r.schema.features(), r.found[piece].Group) })
 		if err == nil {

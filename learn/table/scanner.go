@@ -38,6 +38,8 @@ type scanner struct {
 	block Block
 	heads heads // ranking groups of the current piece
 
+	negated []float32 // scratch memory of cover
+
 	skipped int      // rows without a target
 	probe   *scanner // reads a row's target first, so that a skipped row leaves no trace in the tallies
 	probing bool     // this scanner is such a probe
@@ -69,6 +71,9 @@ func (sc *scanner) scan(r rows, p piece, begins bool, emit func(Block) error) er
 	}
 	reset()
 	sc.at, sc.heads = place{File: p.File}, heads{}
+	if r, ok := r.(*parquetRows); ok && r.byColumn(sc.schema) {
+		return r.scanColumns(sc, emit)
+	}
 	groups := grouping{number: -1, skipping: !begins}
 	group, last := int32(-1), int32(-1) // a group whose rows are all skipped gets no number
 	for {
@@ -144,7 +149,7 @@ func (sc *scanner) add() {
 	least, greatest := sc.fields.least[:len(sc.row)], sc.fields.greatest[:len(sc.row)]
 	for k, v := range sc.row {
 		if !(v >= least[k] && v <= greatest[k]) {
-			sc.outside(k, v)
+			sc.row[k] = sc.outside(k, v)
 		}
 	}
 	b, features := &sc.block, sc.features()
@@ -167,19 +172,19 @@ func (sc *scanner) add() {
 
 // outside is called when a value of field k is not within the minimum and maximum seen so far, and extends that
 // range. Missing values, infinite values and negative weights also take this path, so it records where the first of
-// each occurs.
-func (sc *scanner) outside(k int, v float32) {
+// each occurs. It returns the value to store, which is never infinite.
+func (sc *scanner) outside(k int, v float32) float32 {
 	switch t := &sc.tallies[k]; {
 	case missing(v) && sc.fields.absent[k] == 0:
 		t.see(sawMissing, sc.at)
 	case math.IsInf(float64(v), 0):
 		t.see(sawInfinite, sc.at)
 		v = finite(v)
-		sc.row[k] = v
 	case v < 0 && sc.Weight && k == len(sc.row)-1:
 		sc.see(k, sawNegative, spell(v))
 	}
 	sc.fields.see(k, v)
+	return v
 }
 
 func (sc *scanner) see(k int, what anomaly, cell string) {

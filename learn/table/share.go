@@ -4,6 +4,7 @@ import (
 	"sort"
 	"unsafe"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 )
@@ -25,7 +26,7 @@ func shareOf[T any](s *worker.Session, t *Table, what string, load func(part int
 		first, end = sort.SearchInts(t.parts, from+1)-1, sort.SearchInts(t.parts, to)
 	}
 	parts := make([][]T, end-first)
-	err := together(s, what, first, end, threads(), func(_, part int) (err error) {
+	err := together(s, what, first, end, parallel.Threads(), func(_, part int) (err error) {
 		parts[part-first], err = load(part)
 		return err
 	})

@@ -56,6 +56,7 @@ type tally struct {
 	numeric bool       // text.Float reads the field
 	marks   text.Signs // signs that Evidence already has, which the fast path may therefore accept
 	typing  bool       // the field is provisionally categorical, and its type is still being inferred
+	labels  uint64     // bit i is set if distinct has been called with the integer i
 
 	// New categories get codes in the order in which this thread encounters them.
 	codes  map[string]int32 // code of each category, including its other spellings
@@ -133,6 +134,12 @@ func (t *tally) spelled(stray string) {
 // distinct records v among the distinct values of a numeric target, which determine whether the target holds
 // classes. It stops collecting beyond fewClasses values.
 func (t *tally) distinct(v float32) {
+	if i := uint32(int32(v)); i < 64 && float32(i) == v { // searching for a random label would mispredict branches
+		if t.labels>>i&1 != 0 {
+			return
+		}
+		t.labels |= 1 << i
+	}
 	if t.Over || missing(v) || slices.Contains(t.Distinct, v) {
 		return
 	}

@@ -3,7 +3,6 @@ package table
 import (
 	"errors"
 	"math"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,8 +16,6 @@ const (
 	syncInterval = 50 * time.Millisecond // interval at which busy ranks synchronize and detect a lost rank
 	logInterval  = 3 * time.Second
 )
-
-func threads() int { return runtime.GOMAXPROCS(0) }
 
 // together runs do on this rank's items in [first, end), giving each thread a consecutive range. Meanwhile the
 // ranks synchronize periodically, to report progress and show that none is stalled. It is collective.

@@ -85,6 +85,9 @@ func (l *lloyd) assign(t *matrix.Thread, block int) {
 // take copies the given rows of b into its first argument, replacing that block's contents, and returns that block.
 func (s *space) take(to, b *table.Block, rows []int32) *table.Block {
 	empty(to, matrix.Sparse(b))
+	if !matrix.Sparse(b) {
+		to.Dense = slices.Grow(to.Dense, len(rows)*s.Columns)
+	}
 	for _, i := range rows {
 		index, values := matrix.Row(b, s.Columns, int(i))
 		extend(to, index, values, matrix.Weight(b, int(i)))

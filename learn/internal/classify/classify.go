@@ -14,7 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// maxProbabilities bounds the rows × classes that every rank gathers and sorts for the AUC.
+// maxProbabilities bounds the rows × classes that every rank gathers for the AUC.
 const maxProbabilities = 1 << 22
 
 // A Scorer writes a classifier's raw scores for one block of rows, in row-major order: one logit per class, or only
@@ -36,7 +36,13 @@ func measure(s *worker.Session, t *table.Table, blocks []table.Block, outputs in
 	if err != nil {
 		return err
 	}
-	var sample []float32 // per row: its class, its weight, and the probabilities
+	expected := 0.0
+	for _, b := range blocks {
+		for _, class := range b.Target {
+			expected += rates[int(class)]
+		}
+	}
+	sample := make([]float32, 0, int(expected)*(2+classes)) // per row: its class, its weight, and the probabilities
 	var scores []float32
 	probabilities, totals := make([]float32, classes), exact.New(2)
 	err = ranks.Each(s, len(blocks), 1, func(block, _ int) {
@@ -65,11 +71,11 @@ func measure(s *worker.Session, t *table.Table, blocks []table.Block, outputs in
 	if err := totals.Total(s, sums); err != nil {
 		return err
 	}
-	gathered, err := ranks.Gather(s, kernels.Of(sample).Bytes)
+	area, err := auc(s, sample, classes)
 	if err != nil {
 		return err
 	}
-	for name, value := range map[string]float64{"log_loss": sums[0] / sums[1], "auc": auc(gathered, classes)} {
+	for name, value := range map[string]float64{"log_loss": sums[0] / sums[1], "auc": area} {
 		if !math.IsNaN(value) {
 			metrics[prefix+name] = value
 		}
@@ -121,22 +127,4 @@ func softmax(probabilities, logits []float32) {
 	for k, p := range probabilities {
 		probabilities[k] = float32(float64(p) / sum)
 	}
-}
-
-// auc returns the AUC of the rows that all ranks sampled. gathered has one buffer of float32 values per rank. Each
-// row in a buffer consists of its label, its weight and one probability per class.
-func auc(gathered [][]byte, classes int) float64 {
-	var labels []int
-	var weights, probabilities []float32
-	for _, bytes := range gathered {
-		if len(bytes) == 0 {
-			continue
-		}
-		for row := range slices.Chunk(kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: bytes}), 2+classes) {
-			labels = append(labels, int(row[0]))
-			weights = append(weights, row[1])
-			probabilities = append(probabilities, row[2:]...)
-		}
-	}
-	return metric.ClassAUC(probabilities, classes, labels, weights)
 }

@@ -1,6 +1,8 @@
 package learncmd
 
 import (
+	"cmp"
+
 	"github.com/gorun-ml/gorun/internal/formats/tablefile"
 	"github.com/gorun-ml/gorun/internal/storage/location"
 	"github.com/gorun-ml/gorun/internal/storage/store"
@@ -36,6 +38,12 @@ func sizeOf(paths []string) (bytes int64, err error) {
 		return unknownSize, nil
 	}
 	return bytes, nil
+}
+
+// mostRanks returns the number of ranks that gives each of their threads a core. threads and limit are the values of
+// --threads and --max-np, or 0.
+func mostRanks(cores, threads, limit int) int {
+	return min(max(cores/max(threads, 1), 1), cmp.Or(limit, cores))
 }
 
 // ranksFor returns a suitable number of ranks for a table of the given size, between least and most.

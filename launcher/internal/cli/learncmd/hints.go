@@ -43,6 +43,7 @@ var foreignFlagNames = map[string][]string{
 	"k":              {"n-clusters", "clusters", "n-neighbors"},
 	"components":     {"n-components"},
 	"starts":         {"n-init"},
+	"threads":        {"n-jobs", "nthread", "num-threads"},
 }
 
 // refusedLearnFlag converts a flag parsing error of gorun learn to a usage error. For an XGBoost, LightGBM or

@@ -34,7 +34,7 @@ var (
 		"hostfile", "discovery-script", "join", "key", "on", "wait", "spread", "ssh", "nic", "bind", "env", "oversubscribe",
 		"min-np", "max-np", "elastic-timeout", "spares", "restarts", "spot", "stall", "evict-slow", "start-timeout", "grace",
 		"checkpoint-every", "checkpoint-keep", "checkpoint-keep-for", "transport", "encrypt", "verdict", "flight",
-		"listen", "token-file", "notify", "tensorboard", "no-mlflow", "log-format", "log-level", "max-steps",
+		"listen", "token-file", "notify", "tensorboard", "no-mlflow", "log-format", "log-level", "max-steps", "threads",
 	}
 )
 
@@ -144,7 +144,7 @@ func runLearn(env *cli.Env, cmd *cobra.Command, l *learnOptions) error {
 }
 
 // prepareLocalJob prepares a gorun learn job that runs only on this host. It checks that the input files exist and the
-// output is writable. Unless -np was given, it reduces the number of ranks for a small table.
+// output is writable. Unless -np was given, it reduces the number of ranks for a small table or for --threads.
 func prepareLocalJob(env *cli.Env, cmd *cobra.Command, l *learnOptions) error {
 	bytes, err := sizeOf(l.files)
 	if err != nil {
@@ -163,7 +163,7 @@ func prepareLocalJob(env *cli.Env, cmd *cobra.Command, l *learnOptions) error {
 		return err
 	}
 	o := &env.Options
-	most := min(o.NP, cmp.Or(o.MaxNP, o.NP))
+	most := mostRanks(o.NP, o.Threads, o.MaxNP)
 	if o.NP = ranksFor(bytes, o.MinNP, most); o.NP < most && !o.Quiet {
 		log.Info().Msgf("using %s because the table is small; -np N uses more and trains the same model", words.Plural(o.NP, "rank"))
 	}

@@ -29,6 +29,14 @@ func TestSmallTablesGetFewRanks(t *testing.T) {
 	}
 }
 
+func TestThreadsReduceTheRanks(t *testing.T) {
+	for _, c := range []struct{ threads, limit, want int }{{0, 0, 8}, {3, 0, 2}, {16, 0, 1}, {2, 3, 3}} {
+		if got := mostRanks(8, c.threads, c.limit); got != c.want {
+			t.Errorf("8 cores with --threads %d and --max-np %d get %d ranks, want %d", c.threads, c.limit, got, c.want)
+		}
+	}
+}
+
 func TestSizeOf(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{"a.csv": "123", "b[1].csv": "12345", "c.svm": "1234567"} {

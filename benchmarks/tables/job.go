@@ -55,7 +55,7 @@ func (b *bench) job(ctx context.Context, t task, killAfter int) (m measured, pau
 	if err := <-ended; err != nil {
 		return m, 0, fmt.Errorf("%s: %w", b.gorun, err)
 	}
-	if err := readJSON(filepath.Join(t.Folder, resultFile), &m); err != nil || t.Kind == "neighbours" {
+	if err := readJSON(filepath.Join(t.Folder, resultFile), &m); err != nil || t.Kind == "neighbours" || t.Kind == "read" {
 		return m, 0, err
 	}
 	judged, err := b.peers.ask("judge", t)

@@ -33,6 +33,9 @@ var (
 		{"ranks", oneAndMore, nil, []task{
 			boosted("generated", million, 50), logistic("fashion", fashionRows, 1e-1), clusters("fashion", fashionRows), components("fashion", fashionRows, 50),
 		}},
+		{"read", beside, []string{"pyarrow"}, []task{
+			{Kind: "read", Data: "flights", Rows: flightsRows}, {Kind: "read", Data: "generated", Rows: million}, {Kind: "read", Data: "fashion", Rows: fashionRows},
+		}},
 		{"rows", beside, nil, []task{boosted("generated", million, 20), boosted("generated", 10*million, 20)}},
 		{"kill", killed, nil, []task{boosted("generated", million, 100)}},
 		{"neighbours", searched, []string{"hnswlib"}, []task{
@@ -128,6 +131,8 @@ func (b *bench) learn(ctx context.Context, tool string, t task) (m measured, err
 // settings returns a short description of the task's hyperparameters.
 func (t task) settings() string {
 	switch t.Kind {
+	case "read":
+		return ""
 	case "trees":
 		return strconv.Itoa(t.Trees) + " rounds of depth " + strconv.Itoa(t.Depth)
 	case "linear":

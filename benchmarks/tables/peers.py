@@ -121,7 +121,11 @@ def answer(do: str, t: Task) -> Task:
         return {"quality": judge(t, np.fromfile(t["scores"], "<f4"))}
     if do == "nearest":
         return {"searches": [{"found": nearest(t)}]}
-    if do == "spark":
+    if do == "pyarrow":
+        began = now()
+        sets.read(t["train"])
+        result: Task = {"read": list(now() - began)}
+    elif do == "spark":
         import mllib
 
         result, scores = mllib.fit(t)

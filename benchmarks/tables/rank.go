@@ -61,6 +61,13 @@ func rank(ctx context.Context, path string) error {
 		if err := mark(s, &read); err != nil {
 			return err
 		}
+		if t.Kind == "read" {
+			m, err := totalUsage(s, began, read)
+			if err != nil || s.Rank() != 0 {
+				return err
+			}
+			return writeJSON(filepath.Join(t.Folder, resultFile), m)
+		}
 		learnt, err := fit(s, rows, t)
 		if err != nil {
 			return err

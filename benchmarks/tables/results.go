@@ -79,7 +79,7 @@ func (b *bench) keep() error {
 // charts returns one chart per task of each part, with one line per tool.
 func charts(rows []row) (all []plot.Chart) {
 	for _, r := range rows {
-		if r.part == "kill" {
+		if r.part == "kill" || r.part == "read" {
 			continue
 		}
 		chart, name, point := r.drawn()

@@ -8,8 +8,8 @@ import (
 )
 
 // A product with few rows is limited by the time to read B from memory. These kernels therefore read B once, in
-// place and in storage order, and prefetch at a steady rate. AVX2 is enough to saturate memory bandwidth, so CPUs
-// with AVX-512 run the same code.
+// place and in storage order, and prefetch at a steady rate. AVX2 is enough to saturate memory bandwidth. Only the
+// dot products have an AVX-512 version, because they also serve an A with many rows (see Workspace.FewRows).
 
 // A strip holds the arguments of the assembly kernels for products whose A has few rows. It covers up to stripRows
 // rows of A and a part of B. The assembly depends on the field offsets. The fields named Step are strides in bytes.
@@ -87,12 +87,16 @@ func sweep(w *Workspace, p *Product) {
 	s, size := p.start(p.N)
 	passes := (p.M + stripRows - 1) / stripRows
 	s.count, s.aheadStep = p.N/stripCols, stripCols*size/passes
+	together := sweepDepth
+	if p.M == 1 && p.B16 == nil { // only memory limits this case, and fewer streams read it faster
+		together /= 2
+	}
 	for from := 0; from < p.K; from += depth {
 		to := min(from+depth, p.K)
 		clear(sums)
-		for k := from; k < to; k += sweepDepth {
-			s.b, s.depth = p.address(k*p.LDB), min(sweepDepth, to-k)
-			s.ahead = uintptr(s.b) + uintptr(sweepDepth*s.bStep)
+		for k := from; k < to; k += together {
+			s.b, s.depth = p.address(k*p.LDB), min(together, to-k)
+			s.ahead = uintptr(s.b) + uintptr(together*s.bStep)
 			for i := 0; i < p.M; i += stripRows {
 				s.a, s.sums, s.rows = &p.A[i*p.LDA+k], &sums[i*p.N], min(stripRows, p.M-i)
 				s.sweep()
@@ -115,7 +119,7 @@ func (l *level) dots(w *Workspace, p *Product) {
 			if l.kind == portable || p.K < stripLanes {
 				clear(sums)
 			} else {
-				done = part.vectorDots(sums, step)
+				done = l.vectorDots(&part, sums, step)
 			}
 			if done < p.K {
 				part.plainDots(sums, step, done)
@@ -127,19 +131,28 @@ func (l *level) dots(w *Workspace, p *Product) {
 
 // vectorDots sets sums to the dot products of the rows of A and of a transposed B, using assembly. It covers only
 // whole SIMD vectors of the K dimension, and returns the number of elements covered.
-func (p *Product) vectorDots(sums []float32, step int) int {
+func (l *level) vectorDots(p *Product, sums []float32, step int) int {
 	s, size := p.start(step)
 	passes := (p.M + stripRows - 1) / stripRows
-	s.depth, s.aheadStep = p.K/stripLanes, stripCols*size/passes
-	for j, cols := 0, stripVectors; j < p.N; j += cols {
-		if p.N-j < stripVectors {
+	s.depth = p.K / stripLanes
+	for j, cols := 0, 0; j < p.N; j += cols {
+		switch {
+		case p.N-j >= 2*stripVectors && l.kind >= avx512 && p.M >= stripRows: // fewer rows wait for memory
+			cols = 2 * stripVectors
+		case p.N-j >= stripVectors:
+			cols = stripVectors
+		default:
 			cols, s.bStep = 1, 0
 		}
-		s.b = p.address(j * p.LDB)
-		s.ahead = uintptr(s.b) + uintptr(stripVectors*s.bStep+dotsAhead)
+		s.b, s.aheadStep = p.address(j*p.LDB), cols*stripLanes*size/passes
+		s.ahead = uintptr(s.b) + uintptr(cols*s.bStep+dotsAhead)
 		for i := 0; i < p.M; i += stripRows {
 			s.a, s.sums, s.rows = &p.A[i*p.LDA], &sums[i*step+j], min(stripRows, p.M-i)
-			s.dots()
+			if cols > stripVectors {
+				s.wideDots()
+			} else {
+				s.dots()
+			}
 			s.ahead += uintptr(s.depth * s.aheadStep)
 		}
 	}

@@ -72,6 +72,25 @@ func TestRowsDoNotDependOnEachOther(t *testing.T) {
 	})
 }
 
+func TestDotsGiveTheSameBitsWithAVX2AndAVX512(t *testing.T) {
+	r := rand.New(rand.NewPCG(9, 3))
+	w := &Workspace{FewRows: true}
+	for round := range 20 {
+		p := layer(r, stripRows+round/2, 6+round, 8+r.IntN(90), true, round%2 == 0)
+		want := p
+		want.C = slices.Clone(p.C)
+		fastest.multiply(w, &want)
+		for _, l := range levels {
+			got := p
+			got.C = slices.Clone(p.C)
+			l.multiply(w, &got)
+			if l.kind != portable && !slices.Equal(got.C, want.C) {
+				t.Errorf("%d × %d × %d, bfloat16 %t: %s differs from %s", p.M, p.K, p.N, p.B16 != nil, l.name, fastest.name)
+			}
+		}
+	}
+}
+
 // BenchmarkFewRows goes through more matrices than a cache holds, as a model does.
 func BenchmarkFewRows(b *testing.B) {
 	const k, n, count = 768, 3072, 24

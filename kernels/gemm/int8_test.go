@@ -112,6 +112,23 @@ func TestInt8RowsAreIndependent(t *testing.T) {
 	}
 }
 
+// The portable kernel is left out, because it may round a product before adding it.
+func TestInt8KernelsGiveTheSameBits(t *testing.T) {
+	r := rand.New(rand.NewPCG(6, 6))
+	for rows := 1; rows <= 9; rows++ {
+		k, n := 65+r.IntN(100), rows*int8Cols-r.IntN(int8Cols)
+		a, bias, m := spreadOut(r, rows*k), spreadOut(r, n), new(Quantizer).Quantize(spreadOut(r, k*n), k, n, false)
+		got, want := make([]float32, rows*n), make([]float32, rows*n)
+		m.Multiply(new(Workspace), want, a, bias, 1)
+		for _, l := range levels {
+			l.multiplyInt8(new(Workspace), m, got, a, bias, 1)
+			if l.kind != portable && !slices.Equal(got, want) {
+				t.Errorf("%d × %d × %d: %s differs from %s", rows, k, n, l.name, fastest.name)
+			}
+		}
+	}
+}
+
 func TestInt8KeepsValuesThatAreNotFinite(t *testing.T) {
 	for _, bad := range []float32{float32(math.NaN()), math.Float32frombits(0xffffffff), float32(math.Inf(-1))} {
 		for _, l := range levels {

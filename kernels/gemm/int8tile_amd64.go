@@ -13,3 +13,13 @@ func quantizeAVX2(dst *byte, src *float32, n int, limit float32, minScale float3
 //
 //go:noescape
 func int8TileAVX2(t *byte)
+
+// int8TileAVX512 adds to sums the products of at most 4 rows of groups and 4 panels of 8-bit weights.
+//
+//go:noescape
+func int8TileAVX512(t *byte)
+
+// dotsAVX512 multiplies at most 4 rows of A by 6 rows of a transposed B.
+//
+//go:noescape
+func dotsAVX512(t *byte)

@@ -149,6 +149,70 @@ func (w *writer) dots(name string, rows, size int) {
 	}
 }
 
+// wideDots is like dots, for AVX-512 and six rows of B. Each half of a vector does for one row of B what a whole
+// vector does in dots, so the results have the same bits.
+func (w *writer) wideDots(name string, rows, size int) {
+	a, low := w.spread(w.Word(stripA), w.Word(stripRowStep), rows), w.spread(w.Word(stripB), w.Word(stripBStep), 2*fewVectors)
+	high := spread{first: low.fourth, step: low.step}
+	depth, ahead, aheadStep := w.Word(stripDepth), w.Word(stripAhead), w.Word(stripAheadStep)
+	sums := w.Vectors(rows * fewVectors)
+	for _, s := range sums {
+		w.Zero(s)
+	}
+	w.Label("depth_" + name)
+	w.prefetch(ahead, size)
+	var bs [fewVectors]reg.VecVirtual
+	for v := range bs {
+		bs[v] = w.halves(low.row(v, 0), high.row(v, 0), size)
+	}
+	for r := range rows {
+		x := w.Vector()
+		w.VBROADCASTF32X8(a.row(r, 0), x)
+		for v := range bs {
+			w.VFMADD231PS(bs[v], x, sums[r*fewVectors+v])
+		}
+	}
+	w.advance(a, w.Width/2)
+	w.advance(low, w.Width/8*size)
+	w.ADDQ(aheadStep, ahead)
+	w.DECQ(depth)
+	w.JNZ(operand.LabelRef("depth_" + name))
+
+	to := w.spread(w.Word(stripSums), w.Word(stripSumStep), rows)
+	for r := range rows {
+		s, swapped := sums[r*fewVectors:], w.Vector()
+		quarters := w.addNeighbors(w.addNeighbors(s[0], s[1]), w.addNeighbors(s[2], s[2]))
+		w.VSHUFF32X4(operand.U8(0b10110001), quarters, quarters, swapped)
+		total := w.Binary(w.VADDPS, swapped, quarters)
+		w.VEXTRACTF32X4(operand.U8(0), total, to.row(r, 0))
+		w.VEXTRACTF32X4(operand.U8(2), total, to.row(r, 4*fewVectors))
+	}
+}
+
+// halves loads 8 elements of B from each of two addresses as one AVX-512 vector of float32. size is the element size
+// of B in bytes.
+func (w *writer) halves(low, high operand.Mem, size int) reg.VecVirtual {
+	v := w.Vector()
+	if size == 4 {
+		w.VBROADCASTF32X8(low, v)
+		w.VINSERTF32X8(operand.U8(1), high, v, v)
+		return v
+	}
+	w.VBROADCASTI32X4(low, v)
+	w.VINSERTI32X4(operand.U8(1), high, v, v)
+	w.VPMOVZXWD(v.AsY(), v)
+	w.VPSLLD(operand.U8(16), v, v)
+	return v
+}
+
+// addNeighbors computes VHADDPS, which AVX-512 lacks.
+func (w *writer) addNeighbors(x, y reg.VecVirtual) reg.VecVirtual {
+	even, odd := w.Vector(), w.Vector()
+	w.VSHUFPS(operand.U8(0b10001000), y, x, even)
+	w.VSHUFPS(operand.U8(0b11011101), y, x, odd)
+	return w.Binary(w.VADDPS, odd, even)
+}
+
 // sweep emits the kernel loop for an A with few rows and a B that is not transposed. The loop moves along several
 // rows of B, three vectors of columns at a time, and adds their products with A to the partial sums in memory. size
 // is the element size of B in bytes.

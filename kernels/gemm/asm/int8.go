@@ -29,17 +29,28 @@ const (
 	groupBytes  = groupScale + 4
 
 	int8Rows    = 4
+	int8Streams = 4
 	int8Vectors = 2
 	int8Cols    = 8 * int8Vectors
 	blockScales = groupValues * int8Cols
 	blockBytes  = blockScales + 2*int8Cols
 )
 
-// generateInt8 returns the files with the kernels for 8-bit weights.
+// generateInt8 returns the files with the kernels that only text generation uses: those for 8-bit weights, and the
+// AVX-512 dot products.
 func generateInt8() (assembly.Files, error) {
 	w := &writer{Writer: assembly.New()}
 	w.Width = assembly.AVX2
 	w.quantize()
+	w.int8Kernel(w.int8Tile)
+	w.Width = assembly.AVX512
+	w.int8Kernel(w.int8TileVNNI)
+	w.few("dots", "multiplies at most 4 rows of A by 6 rows of a transposed B.", w.wideDots)
+	return w.Files("gemm", "int8tile")
+}
+
+// int8Kernel emits a function that runs the code that tile emits for the number of rows in its argument.
+func (w *writer) int8Kernel(tile func(rows int)) {
 	w.Begin("int8Tile", "func(t *byte)", "adds to sums the products of at most 4 rows of groups and 4 panels of 8-bit weights.")
 	w.Fields = w.Writer.Fields()
 	for rows := 1; rows <= int8Rows; rows++ {
@@ -48,13 +59,12 @@ func generateInt8() (assembly.Files, error) {
 			w.CMPQ(w.At(int8RowCount), operand.U8(rows))
 			w.JNE(operand.LabelRef(more))
 		}
-		w.int8Tile(rows)
+		tile(rows)
 		w.End()
 		if rows < int8Rows {
 			w.Label(more)
 		}
 	}
-	return w.Files("gemm", "int8tile")
 }
 
 // int8Tile emits the loop that multiplies the given number of rows of A by 8-bit weights. It advances along the K
@@ -103,10 +113,7 @@ func (w *writer) int8Tile(rows int) {
 		scale := w.Vector()
 		w.VBROADCASTSS(a.row(r, groupScale), scale)
 		for v := range scales {
-			sum, total := sums[r*int8Vectors+v], operand.Mem{Base: totals, Disp: (r*int8Vectors + v) * w.Width}
-			w.VCVTDQ2PS(sum, sum)
-			w.VFMADD213PS(total, w.Binary(w.VMULPS, scales[v], scale), sum)
-			w.VMOVUPS(sum, total)
+			w.addScaled(operand.Mem{Base: totals, Disp: (r*int8Vectors + v) * w.Width}, sums[r*int8Vectors+v], scales[v], scale)
 		}
 	}
 	w.ADDQ(w.At(int8PanelStep), b)
@@ -119,6 +126,73 @@ func (w *writer) int8Tile(rows int) {
 	w.ADDQ(w.At(int8AheadStep), firstAhead)
 	w.DECQ(depth)
 	w.JNZ(operand.LabelRef(loop))
+}
+
+// int8TileVNNI is like int8Tile, for AVX-512 VNNI, and gives the same bits. A vector holds a row of a panel. All panels
+// are multiplied at once, so that each value of A is loaded once and enough independent sums are in flight. If there
+// are fewer than int8Streams panels, the first is multiplied again in place of the missing ones.
+func (w *writer) int8TileVNNI(rows int) {
+	depth, rowStep := w.Word(int8Depth), w.GP64()
+	w.IMUL3Q(operand.U8(groupBytes), depth, rowStep)
+	a, b, ahead := w.spread(w.Word(int8A), rowStep, rows), w.Word(int8B), w.Word(int8Ahead)
+	var offsets [int8Streams]reg.GPVirtual // from the first panel
+	for s := range offsets {
+		offsets[s] = w.GP64()
+		w.IMUL3Q(operand.U8(s), w.At(int8PanelStep), offsets[s])
+		if s > 0 {
+			w.CMPQ(w.At(int8Panels), operand.U8(s))
+			w.CMOVQLE(offsets[0], offsets[s])
+		}
+	}
+	panel := func(first reg.GPVirtual, s, at int) operand.Mem {
+		return operand.Mem{Base: first, Index: offsets[s], Scale: 1, Disp: at}
+	}
+	loop := fmt.Sprintf("depth_%d_rows", rows)
+	w.Label(loop)
+	sums := make([]reg.VecVirtual, int8Streams*rows)
+	for pair := range groupValues / 2 {
+		at, x := pair*2*int8Cols, w.Vectors(rows)
+		for r := range x {
+			w.VPBROADCASTD(a.row(r, 4*pair), x[r])
+		}
+		for s := range int8Streams {
+			if at%64 == 0 {
+				w.PREFETCHT0(panel(ahead, s, at))
+			}
+			weights := w.Vector()
+			w.VPMOVSXBW(panel(b, s, at), weights)
+			for r := range x {
+				if sum := &sums[s*rows+r]; pair == 0 {
+					*sum = w.Binary(w.VPMADDWD, weights, x[r])
+				} else {
+					w.VPDPWSSD(weights, x[r], *sum)
+				}
+			}
+		}
+	}
+	rowScales := w.Vectors(rows)
+	for r, scale := range rowScales {
+		w.VBROADCASTSS(a.row(r, groupScale), scale)
+	}
+	for s := range int8Streams {
+		w.PREFETCHT0(panel(ahead, s, blockScales))
+		scales := w.numbers(panel(b, s, blockScales), 2)
+		for r, scale := range rowScales {
+			w.addScaled(w.At(int8Sums+(s*int8Rows+r)*w.Width), sums[s*rows+r], scales, scale)
+		}
+	}
+	w.advance(a, groupBytes)
+	w.ADDQ(operand.U32(blockBytes), b)
+	w.ADDQ(w.At(int8AheadStep), ahead)
+	w.DECQ(depth)
+	w.JNZ(operand.LabelRef(loop))
+}
+
+// addScaled adds the integers in sum, times the scales of both operands, to the floats at total. It overwrites sum.
+func (w *writer) addScaled(total operand.Mem, sum, columnScales, rowScale reg.VecVirtual) {
+	w.VCVTDQ2PS(sum, sum)
+	w.VFMADD213PS(total, w.Binary(w.VMULPS, columnScales, rowScale), sum)
+	w.VMOVUPS(sum, total)
 }
 
 // quantize emits the vectorized form of gemm.plainQuantize.

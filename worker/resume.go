@@ -5,13 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 	"github.com/gorun-ml/gorun/worker/internal/input"
+	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 )
 
 // first initializes the training state when no rank has any. A resumed job loads the latest valid checkpoint. A job
@@ -25,8 +28,37 @@ func (st *State) restore(got []checkpoint.Tensor) error {
 	if st.Foreign != nil {
 		return st.Foreign.Restore(loaded(got))
 	}
-	return checkpoint.Restore(stored(st.all), st.withBoundNodes(got))
+	want, got := stored(st.all), st.withBoundNodes(got)
+	return st.blameOptimizer(checkpoint.Restore(want, got), want, got)
 }
+
+// blameOptimizer takes the result of comparing the state's tensors, want, with those of a checkpoint, got. If only
+// the optimizer's tensors differ, it returns an error that says so, and otherwise one that names another tensor.
+func (st *State) blameOptimizer(err error, want, got []checkpoint.Tensor) error {
+	if err == nil {
+		return nil
+	}
+	others := func(all []checkpoint.Tensor) []checkpoint.Tensor {
+		return slices.DeleteFunc(slices.Clone(all), func(t checkpoint.Tensor) bool {
+			return strings.HasPrefix(t.Name, shardstore.OptimizerPrefix)
+		})
+	}
+	if err := checkpoint.Check(others(want), others(got)); err != nil {
+		return err
+	}
+	return otherOptimizer{st.Optimizer}
+}
+
+// otherOptimizer is the error for a checkpoint that fits the model but not its optimizer.
+type otherOptimizer struct{ own Optimizer }
+
+func (e otherOptimizer) Error() string {
+	return fmt.Sprintf("the checkpoint fits the model, but its optimizer state doesn't fit this %T: resume with the optimizer "+
+		"and settings that saved it, or start without --resume", e.own)
+}
+
+// Is makes errors.Is(err, checkpoint.ErrMismatch) true.
+func (otherOptimizer) Is(target error) bool { return target == checkpoint.ErrMismatch }
 
 // resumeSharded loads the checkpoint to continue from, if any, into a sharded training state. It chooses the
 // checkpoint as Session.first does. Each rank keeps only its own shards, and rank 0 also loads the step counters.
@@ -50,7 +82,8 @@ func (s *Session) resumeSharded() (resumed bool, err error) {
 		}
 		err = s.firstBy(read, func(got []checkpoint.Tensor) error {
 			found = true
-			return checkpoint.Check(st.withoutAbsentNodes(want, got), got)
+			want := st.withoutAbsentNodes(want, got)
+			return st.blameOptimizer(checkpoint.Check(want, got), want, got)
 		})
 		if err == nil && overwritten && !found { // the checkpoint was removed while it was read
 			err = errTorn

@@ -25,7 +25,8 @@ import (
 // tale is a job that trains a small GPT with uneven parts, two steps an epoch.
 type tale struct {
 	ranks, split, stages int
-	width                int // 0 means 6
+	width                int  // 0 means 6
+	muon                 bool // instead of SGD
 	dir                  string
 	heard                func(j *seattest.Job, r control.Report)
 
@@ -53,6 +54,9 @@ func (j *tale) run(program func(s *worker.Session, m *model.Model) error) error 
 			return err
 		}
 		state := &worker.State{Model: m, Optimizer: &optimizer.SGD{Momentum: 0.9}, Rate: func(int, int) float64 { return 0.02 }, Average: 0.5, Split: j.split, Stages: j.stages}
+		if j.muon {
+			state.Optimizer = &optimizer.Muon{}
+		}
 		return worker.Run(ctx, state, func(_ context.Context, s *worker.Session) error { return program(s, m) })
 	}}
 	err := job.Run()
@@ -172,6 +176,20 @@ func TestADamagedPartIsPassedOver(t *testing.T) {
 	other := &tale{ranks: 2, split: 2, width: 12, dir: dir}
 	if err := other.run(func(*worker.Session, *model.Model) error { return nil }); !errors.Is(err, checkpoint.ErrMismatch) {
 		t.Errorf("another model resumed with %v, want ErrMismatch", err)
+	}
+}
+
+func TestResumingWithAnotherOptimizerNamesTheCause(t *testing.T) {
+	dir := t.TempDir()
+	(&tale{ranks: 1, dir: dir}).until(t, 1)
+	for _, ranks := range []int{1, 2} {
+		for width, want := range map[int]string{6: "doesn't fit this *optimizer.Muon: resume with", 12: "from another model"} {
+			j := &tale{ranks: ranks, split: ranks, width: width, muon: true, dir: dir}
+			err := j.run(func(*worker.Session, *model.Model) error { return nil })
+			if !errors.Is(err, checkpoint.ErrMismatch) || !strings.Contains(err.Error(), want) {
+				t.Errorf("%v, width %d: %v, want an ErrMismatch with %q", j, width, err, want)
+			}
+		}
 	}
 }
 

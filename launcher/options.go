@@ -368,6 +368,7 @@ func isDevice(text string) bool {
 // resumeAfter returns the command that resumes a job with verdict v. It returns "" if the job can't be resumed or
 // would fail the same way again.
 func (o *Options) resumeAfter(v job.Verdict) string {
+	o = o.withRanks(v.Resized)
 	switch {
 	case v.Saved == "" || v.Unfit():
 		return ""
@@ -379,6 +380,35 @@ func (o *Options) resumeAfter(v job.Verdict) string {
 		return o.without("stop-after").resume(v.Run)
 	}
 	return o.resume(v.Run)
+}
+
+// withRanks returns options whose Command asks for the size that gorun resize gave the job. It returns o if ranks is
+// 0, or if the size was given per host, which can't express every total.
+func (o *Options) withRanks(ranks int) *Options {
+	if ranks == 0 || o.without("nproc-per-node").ProgramAt < o.ProgramAt {
+		return o
+	}
+	n := strconv.Itoa(ranks)
+	if !o.elastic() || o.NP > ranks {
+		o = o.without("n").without("np").with("-np", n)
+	}
+	if o.MinNP > ranks {
+		o = o.without("min-np").with("--min-np", n)
+	}
+	if o.elastic() {
+		o = o.without("max-np").with("--max-np", n)
+	}
+	return o
+}
+
+// with returns a copy of o whose Command has more of gorun's arguments, after the others.
+func (o Options) with(arguments ...string) *Options {
+	at := o.ProgramAt
+	if at > 0 && o.Command[at-1] == "--" { // arguments after "--" belong to the program
+		at--
+	}
+	o.Command, o.ProgramAt = slices.Concat(o.Command[:at], arguments, o.Command[at:]), o.ProgramAt+len(arguments)
+	return &o
 }
 
 // without returns a copy of o whose Command omits a flag and its value.

@@ -2,7 +2,10 @@ package launcher
 
 import (
 	"slices"
+	"strings"
 	"testing"
+
+	"github.com/gorun-ml/gorun/launcher/job"
 )
 
 func TestParseRanks(t *testing.T) {
@@ -32,6 +35,30 @@ func TestResumeCommand(t *testing.T) {
 		o.Checkpoint.Resume = c.resumes
 		if got := o.resume(c.run); got != c.want {
 			t.Errorf("%q, run %q: resume with %s, want %s", o.Command, c.run, got, c.want)
+		}
+	}
+}
+
+func TestResumeCommandAfterAResize(t *testing.T) {
+	for _, c := range []struct {
+		typed   string
+		o       Options
+		resized int
+		want    string
+	}{
+		{"-np 4 -q", Options{NP: 4}, 0, "-np 4 -q --resume"},
+		{"-np 4 -q", Options{NP: 4}, 2, "-q -np 2 --resume"},
+		{"-n=4 --", Options{NP: 4}, 6, "-np 6 --resume --"},
+		{"-q", Options{NP: 4}, 2, "-q -np 2 --resume"},
+		{"-np 4 --max-np 8", Options{NP: 4, MaxNP: 8}, 6, "-np 4 --max-np 6 --resume"},
+		{"-np 4 --min-np 3", Options{NP: 4, MinNP: 3}, 2, "-np 2 --min-np 2 --max-np 2 --resume"},
+		{"--nproc_per_node 4", Options{NP: 4}, 2, "--nproc_per_node 4 --resume"},
+	} {
+		typed := strings.Fields(c.typed)
+		c.o.Command, c.o.ProgramAt = append(typed, "train", "-n", "9"), len(typed)
+		got := c.o.resumeAfter(job.Verdict{Saved: "ck/step-1", Cause: &job.Cause{}, Resized: c.resized})
+		if want := "gorun " + c.want + " train -n 9"; got != want {
+			t.Errorf("%s, resized to %d: resume with %s, want %s", c.typed, c.resized, got, want)
 		}
 	}
 }

@@ -45,6 +45,7 @@ func ending(a jobstore.Assessment, now time.Time) *job.Verdict {
 	v := &job.Verdict{
 		Job: a.Job, Status: status, Cause: &job.Cause{Rank: -1, Host: coordinatorsName, Kind: kind, Detail: why, Step: a.Steps},
 		Steps: a.Steps, Saved: a.Saved, Run: a.Run, Started: float64(a.Started.UnixMicro()) / 1e6, Seconds: max(a.Written.Sub(a.Started).Seconds(), 0),
+		Resized: a.Ranks,
 	}
 	for _, e := range a.Events {
 		v.Generations = max(v.Generations, e.Generation)

@@ -85,6 +85,7 @@ func (r *Resumer) resume(ctx context.Context, a jobstore.Assessment, since time.
 // with gorun resize, or 0 if there was no request. An elastic job starts with as many ranks as there are free
 // slots, within its limits, and grows later.
 func (o *Options) resize(ranks int, free []hosts.Host) {
+	*o = *o.withRanks(ranks)
 	if !o.elastic() {
 		o.NP = cmp.Or(ranks, o.NP)
 		return

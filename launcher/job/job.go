@@ -57,6 +57,7 @@ type Job struct {
 	hostRecords   map[int]*hostRecord
 	shut          map[string]time.Time // when each unused host was drained; an agent may still be starting there
 	top           int                  // size that an elastic job grows to
+	resized       bool                 // gorun resize has set top
 	short         time.Time            // since when it has had too few slots; zero if it has enough
 	restarts      int                  // restarts that count against the limit
 	forgiven      int                  // restarts that no longer count

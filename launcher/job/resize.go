@@ -69,7 +69,7 @@ func (j *Job) resize(e ResizeAsked, now time.Time) {
 		change = "at most"
 	}
 	j.note("gorun resize (%s): the job will have %s %s", e.By, words.Plural(np, "rank"), change)
-	j.NP, j.top = np, np
+	j.NP, j.top, j.resized = np, np, true
 	if j.elastic() {
 		j.MinNP = min(j.MinNP, np)
 	}

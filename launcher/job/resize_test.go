@@ -44,7 +44,7 @@ func TestAJobShrinksAndGrowsAgain(t *testing.T) {
 	p.did = nil
 	p.finish(3, "0.1", "1.2").want("commit 4: 0.1 1.2 done")
 	p.exit("0.1", well).exit("1.2", well)
-	if v := p.verdict(); !v.OK || v.Restarts != 0 {
+	if v := p.verdict(); !v.OK || v.Restarts != 0 || v.Resized != 2 {
 		t.Errorf("verdict %+v", v)
 	}
 }

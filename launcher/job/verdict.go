@@ -40,6 +40,8 @@ type Verdict struct {
 	SamplesPerSecond float64 `json:"samples_per_second,omitempty"`
 	// MaxStepsReached means that --max-steps ended the job before its program finished. The job is OK.
 	MaxStepsReached bool `json:"max_steps_reached,omitempty"`
+	// Resized is the number of ranks that gorun resize last gave the job, or 0 if the job was not resized.
+	Resized int `json:"resized,omitempty"`
 	// Setups describe the ranks of a benchmark that has reached --max-steps, in rank order.
 	Setups []control.Setup `json:"setups,omitempty"`
 

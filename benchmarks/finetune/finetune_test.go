@@ -7,10 +7,14 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/testutil/approx"
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/model"
+	"github.com/gorun-ml/gorun/worker/pretrained"
 )
 
 // gorun is the launcher, which TestMain builds.
@@ -110,5 +114,52 @@ func TestPadding(t *testing.T) {
 		if err := b.padding(t.Context(), "2,9", &out); err == nil || !strings.Contains(err.Error(), "from 1 to 8") {
 			t.Errorf("%s: a row that is too long gives %v", name, err)
 		}
+		if err := b.padding(t.Context(), "2,3", &out); err == nil || !strings.Contains(err.Error(), "a multiple of 2") {
+			t.Errorf("%s: rows without an equal baseline give %v", name, err)
+		}
+	}
+}
+
+func TestPaddingComparesEqualWork(t *testing.T) {
+	file, err := pretrained.Open("../../internal/compute/family/testdata/llama")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	padded, unpadded, err := withAndWithoutPadding(file, 2, 8, []int{2, 8, 5})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for m, want := range map[*model.Model]string{padded: "xx...... xxxxxxxx xxxxx...", unpadded: "xxxxx xxxxx xxxxx"} {
+		for i, blank := range []int{file.Family().Pad, -1} { // the tokens, then the targets
+			input := m.Inputs()[i]
+			if got := drawRows(kernels.As[float32](input.Data), 3, float32(blank)); got != want {
+				t.Errorf("input %d has the rows %s, want %s", i, got, want)
+			}
+		}
+	}
+}
+
+// drawRows draws a dot for each value that equals blank, an x for any other, and a space between rows.
+func drawRows(values []float32, rows int, blank float32) string {
+	var all []string
+	for row := range slices.Chunk(values, len(values)/rows) {
+		marks := []byte(strings.Repeat("x", len(row)))
+		for i, v := range row {
+			if v == blank {
+				marks[i] = '.'
+			}
+		}
+		all = append(all, string(marks))
+	}
+	return strings.Join(all, " ")
+}
+
+func TestPaddingFigures(t *testing.T) {
+	warmUp := slices.Repeat([]float64{100}, warm)
+	var r paddingResult
+	r.summarize(slices.Concat(warmUp, []float64{9, 2, 3}), slices.Concat(warmUp, []float64{1, 7, 2}))
+	if r.Padded != 3 || r.Real != 2 || r.Ratio != 1.5 {
+		t.Errorf("%+v, want 3 s with padding, 2 s without, and a ratio of 1.5", r)
 	}
 }

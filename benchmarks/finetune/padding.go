@@ -53,17 +53,8 @@ func (b bench) padding(ctx context.Context, rows string, out io.Writer) error {
 	if !file.Family().Writes {
 		file.Classes = []string{"a", "b"}
 	}
-	tokens := 0
-	for _, n := range lengths {
-		tokens += n
-	}
-	mean := tokens / len(lengths)
 	for _, lora := range loras {
-		padded, err := withRows(file, lora, b.length, lengths)
-		if err != nil {
-			return err
-		}
-		unpadded, err := withRows(file, lora, mean, slices.Repeat([]int{mean}, len(lengths)))
+		padded, unpadded, err := withAndWithoutPadding(file, lora, b.length, lengths)
 		if err != nil {
 			return err
 		}
@@ -90,6 +81,24 @@ func integers(flag, list string, least, most int) (all []int, err error) {
 		all = append(all, n)
 	}
 	return all, nil
+}
+
+// withAndWithoutPadding returns two models with the same number of rows and of real tokens in their inputs. The first
+// has rows of the given lengths, padded to length. The second has equal rows and no padding.
+func withAndWithoutPadding(file *pretrained.File, lora, length int, lengths []int) (padded, unpadded *model.Model, err error) {
+	tokens := 0
+	for _, n := range lengths {
+		tokens += n
+	}
+	if tokens%len(lengths) != 0 {
+		return nil, nil, fmt.Errorf("-rows: %d tokens don't fill %d equal rows: make the sum a multiple of %[2]d", tokens, len(lengths))
+	}
+	if padded, err = withRows(file, lora, length, lengths); err != nil {
+		return nil, nil, err
+	}
+	mean := tokens / len(lengths)
+	unpadded, err = withRows(file, lora, mean, slices.Repeat([]int{mean}, len(lengths)))
+	return padded, unpadded, err
 }
 
 // withRows returns a model whose inputs hold rows of the given lengths, padded to length.
@@ -143,7 +152,12 @@ func (r *paddingResult) measure(ctx context.Context, padded, unpadded *model.Mod
 			return context.Cause(ctx)
 		}
 	}
-	r.Padded, r.Real = median(seconds[0][warm:]), median(seconds[1][warm:])
-	r.Ratio = rounded(r.Padded / max(r.Real, 1e-4)) // the times are rounded to 0.1 ms
+	r.summarize(seconds[0], seconds[1])
 	return nil
+}
+
+// summarize stores in r the medians of the passes' times, without those of the warm-up, and their ratio.
+func (r *paddingResult) summarize(padded, unpadded []float64) {
+	r.Padded, r.Real = median(padded[warm:]), median(unpadded[warm:])
+	r.Ratio = rounded(r.Padded / max(r.Real, 1e-4)) // the times are rounded to 0.1 ms
 }

@@ -23,8 +23,8 @@ var (
 	eight   = flag.Bool("int8", false, "quantize the weights to 8 bits")
 	cache   = flag.Bool("cache", false, "time a second chat turn and four choices, with and without the prompt cache")
 	threads = flag.Int("threads", 1, "number of compute threads")
-	prompt  = flag.Int("prompt", 16, "prompt length in `TOKENS`")
-	tokens  = flag.Int("tokens", 24, "number of tokens to generate per stream, after the first")
+	prompt  = flag.Int("prompt", 64, "prompt length in `TOKENS`")
+	tokens  = flag.Int("tokens", 32, "number of tokens to generate per stream, after the first")
 	where   = flag.Bool("where", false, "print the model's directory and exit")
 )
 

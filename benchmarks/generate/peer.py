@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-PROMPT, TOKENS, STREAMS = 16, 24, (1, 8)
+PROMPT, TOKENS, STREAMS = 64, 32, (1, 8)
 
 
 def report(engine: str, weights: str, streams: int, reading: float, writing: float) -> None:
@@ -96,13 +96,14 @@ def convert(folder: str, to: str) -> None:
 
 
 def llama(program: str, file: str) -> None:
-    sizes = ["-npp", str(PROMPT), "-ntg", str(TOKENS), "-npl", ",".join(map(str, STREAMS))]
+    runs = (1, *STREAMS)  # the first is a warm-up
+    sizes = ["-npp", str(PROMPT), "-ntg", str(TOKENS), "-npl", ",".join(map(str, runs))]
     command = [program, "-m", file, "-t", "1", "-tb", "1", "-ngl", "0", "-c", "2048", "--output-format", "jsonl"]
     done = subprocess.run(command + sizes, capture_output=True, text=True, check=False)
     rows = [json.loads(line) for line in done.stdout.splitlines() if line.startswith("{")]
-    if len(rows) != len(STREAMS):
+    if len(rows) != len(runs):
         sys.exit(f"{program} has measured nothing:\n{done.stderr}")
-    for row in rows:
+    for row in rows[1:]:
         report("llama.cpp", Path(file).stem, row["pl"], row["t_pp"], row["t_tg"])
 
 

@@ -8,21 +8,28 @@ set -euo pipefail
 unset OPENBLAS_CORETYPE OPENBLAS_L2_SIZE
 export OMP_NUM_THREADS=1 OPENBLAS_NUM_THREADS=1 TRANSFORMERS_VERBOSITY=error HF_HUB_DISABLE_PROGRESS_BARS=1
 cd "$(dirname "$0")/../.."
-python=${PYTHON:-python3} llama=${LLAMA:+$LLAMA/}llama-batched-bench
+name=${MODEL:-openai-community/gpt2} python=${PYTHON:-python3} llama=${LLAMA:+$LLAMA/}llama-batched-bench
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 CGO_ENABLED=0 "${GO:-go}" build -buildvcs=false -o "$scratch/generate" ./benchmarks/generate
-model=$("$scratch/generate" -model "${MODEL:-openai-community/gpt2}" -where)
+model=$("$scratch/generate" -model "$name" -where)
 PYTHONPATH=$(scripts/lib/pip "$python" gguf==0.17.1) "$python" benchmarks/generate/peer.py gguf "$model" "$scratch"
 sync "$scratch"/*.gguf
 
-echo engine,weights,streams,prompt_tokens_per_s,tokens_per_s
-for _ in $(seq "${ROUNDS:-2}"); do
-	taskset -c 0 "$scratch/generate" -model "$model"
-	taskset -c 0 "$python" benchmarks/generate/peer.py transformers "$model"
-	taskset -c 0 "$scratch/generate" -model "$model" -bfloat16
-	taskset -c 0 "$scratch/generate" -model "$model" -int8
-	for weights in float32 bfloat16 q8_0; do
-		taskset -c 0 "$python" benchmarks/generate/peer.py llama "$llama" "$scratch/$weights.gguf"
-	done
+measure() { taskset -c 0 "$@" | sed "s|^|${name##*/},|"; }
+
+# Runs that are compared with each other are adjacent, because a shared host's speed drifts.
+round() {
+	measure "$python" benchmarks/generate/peer.py transformers "$model"
+	measure "$scratch/generate" -model "$model"
+	measure "$python" benchmarks/generate/peer.py llama "$llama" "$scratch/float32.gguf"
+	measure "$scratch/generate" -model "$model" -bfloat16
+	measure "$python" benchmarks/generate/peer.py llama "$llama" "$scratch/bfloat16.gguf"
+	measure "$scratch/generate" -model "$model" -int8
+	measure "$python" benchmarks/generate/peer.py llama "$llama" "$scratch/q8_0.gguf"
+}
+
+echo model,engine,weights,streams,prompt_tokens_per_s,tokens_per_s
+for _ in $(seq "${ROUNDS:-3}"); do
+	round
 done

@@ -30,10 +30,13 @@ func inference(t *testing.T, m *onnx.Model, constants *Constants, x op.View) fun
 	step, _ := program.CPU{}.Load(p.Program)
 	step.Bind(p.In[0].Program(), x.Data)
 	return func() []float32 {
+		if y := p.Out[0]; !y.isConstant() {
+			clear(step.Read(y.Program())) // so that an element that the run skips is noticed
+		}
 		if err := step.Run(op.Draw{}, nil); err != nil {
 			t.Fatal(err)
 		}
-		return step.Read(p.Out[0].Program())
+		return slices.Clone(step.Read(p.Out[0].Program()))
 	}
 }
 

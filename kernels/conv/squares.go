@@ -35,7 +35,8 @@ type squares struct {
 // cut divides a batch for the Winograd algorithm into chunks of equal size, with about squaresAtOnce squares. from is
 // the input, and to is the result or its gradient. w.filter must hold the transformed filter.
 func (l *level) cut(w *Workspace, batch int, from, to images, padding [2]int) squares {
-	q := squares{l: l, w: w, from: from, to: to, padding: padding, filter: w.filter, down: (to.h + 1) / 2, across: (to.w + 1) / 2}
+	q := squares{l: l, w: w, from: from, to: to, padding: padding, filter: w.filter}
+	q.down, q.across = (to.h+1)/2, (to.w+1)/2
 	q.rows = batch * q.down
 	chunks := max(q.rows*q.across/squaresAtOnce, 1)
 	q.chunk = (q.rows + chunks - 1) / chunks
@@ -94,7 +95,8 @@ func (q *squares) corner(b *band, i int) int { return i/q.across*2*b.wide + i%q.
 // chunk, and stores the results in q.input.
 func (q squares) transformInput(t *parallel.Thread, lo, hi int) {
 	channels := q.from.channels
-	s := sandwich{fromCol: 4 * channels, toRow: 4 * side * q.matrix(channels), toCol: 4 * q.matrix(channels), vectors: channels / q.l.lanes}
+	matrix := 4 * q.matrix(channels)
+	s := sandwich{fromCol: 4 * channels, toRow: side * matrix, toCol: matrix, vectors: channels / q.l.lanes}
 	q.bands(t, lo, hi, channels, side-2, func(first, n int, b band) {
 		b.top, b.left = b.top-q.padding[0], -q.padding[1]
 		q.l.toChannelsLast(&b, &q.from)
@@ -110,7 +112,8 @@ func (q squares) transformInput(t *parallel.Thread, lo, hi int) {
 // pixels in q.to. [lo, hi) is a range of the current chunk's rows of squares.
 func (q squares) transformResult(t *parallel.Thread, lo, hi int) {
 	channels := q.to.channels
-	s := sandwich{fromRow: 4 * side * q.matrix(channels), fromCol: 4 * q.matrix(channels), toCol: 4 * channels, vectors: channels / q.l.lanes}
+	matrix := 4 * q.matrix(channels)
+	s := sandwich{fromRow: side * matrix, fromCol: matrix, toCol: 4 * channels, vectors: channels / q.l.lanes}
 	if !q.relu {
 		s.least = float32(math.Inf(-1))
 	}
@@ -128,7 +131,8 @@ func (q squares) transformResult(t *parallel.Thread, lo, hi int) {
 // stores the results in q.sums. [lo, hi) is a range of rows of 2×2 output squares, as in transformResult.
 func (q squares) transformGradient(t *parallel.Thread, lo, hi int) {
 	channels := q.to.channels
-	s := sandwich{fromCol: 4 * channels, toRow: 4 * side * q.matrix(channels), toCol: 4 * q.matrix(channels), vectors: channels / q.l.lanes}
+	matrix := 4 * q.matrix(channels)
+	s := sandwich{fromCol: 4 * channels, toRow: side * matrix, toCol: matrix, vectors: channels / q.l.lanes}
 	q.bands(t, lo, hi, channels, 0, func(first, n int, b band) {
 		q.l.toChannelsLast(&b, &q.to)
 		s.fromRow = 4 * b.wide * channels

@@ -120,7 +120,8 @@ func (q squares) multiply(t *parallel.Thread, lo, hi int) {
 	for i := lo; i < hi; i++ {
 		p := gemm.Product{
 			M: q.n * q.across, N: channels, K: depth, Alpha: 1,
-			A: q.input[i*q.matrix(depth):], LDA: depth, B: q.filter[i*depth*channels:], C: q.sums[i*q.matrix(channels):], LDC: channels,
+			A: q.input[i*q.matrix(depth):], LDA: depth, B: q.filter[i*depth*channels:],
+			C: q.sums[i*q.matrix(channels):], LDC: channels,
 		}
 		if i == side+1 { // this matrix contributes exactly once to each of the four output pixels
 			p.Bias = q.bias
@@ -136,7 +137,8 @@ func (q squares) multiplyGradient(t *parallel.Thread, lo, hi int) {
 	for i := lo; i < hi; i++ {
 		p := gemm.Product{
 			M: in, N: out, K: q.n * q.across, TransA: true, Alpha: 1,
-			A: q.input[i*q.matrix(in):], LDA: in, B: q.sums[i*q.matrix(out):], LDB: out, C: q.filter[i*in*out:], LDC: out,
+			A: q.input[i*q.matrix(in):], LDA: in, B: q.sums[i*q.matrix(out):], LDB: out,
+			C: q.filter[i*in*out:], LDC: out,
 		}
 		if q.first > 0 {
 			p.Beta = 1

@@ -69,7 +69,8 @@ func TestWeightsAreHeldOnce(t *testing.T) {
 		return int(stats.HeapAlloc)
 	}
 	before := heap()
-	m := model("MatMul", []onnx.Tensor{{Name: "w", Type: onnx.Float32, Shape: []int{2, size / 8}, Data: make([]byte, size)}}, "x", "w")
+	w := onnx.Tensor{Name: "w", Type: onnx.Float32, Shape: []int{2, size / 8}, Data: make([]byte, size)}
+	m := model("MatMul", []onnx.Tensor{w}, "x", "w")
 	e, err := Load(m)
 	if err != nil {
 		t.Fatal(err)

@@ -29,7 +29,8 @@ func TestMaxPool(t *testing.T) {
 			return onnx.Attribute{Name: name, Value: list}
 		}
 		m := &onnx.Model{Outputs: []onnx.Value{{Name: "y"}}, Nodes: nodes("y = MaxPool x",
-			attribute("kernel_shape", o.Kernel), attribute("strides", o.Stride), attribute("pads", o.Padding, o.Padding))}
+			attribute("kernel_shape", o.Kernel), attribute("strides", o.Stride),
+			attribute("pads", o.Padding, o.Padding))}
 		constants, _ := NewConstants(m)
 		run := inference(t, m, constants, x)
 		if want, _ := op.Run(o, x); !slices.EqualFunc(run(), want.Data, same) {

@@ -43,6 +43,7 @@ func inference(t *testing.T, m *onnx.Model, constants *Constants, x op.View) fun
 func TestPackedWeights(t *testing.T) {
 	const n = 101 // more than two panels
 	x, w := op.View{Shape: op.Shape{3, n}, Data: sines(3 * n)}, op.View{Shape: op.Shape{n, n}, Data: sines(n * n)}
+	near := func(a, b float32) bool { return approx.Equal(a, b, 1e-4) }
 	for _, transposed := range []int64{0, 1} {
 		m := &onnx.Model{
 			Tensors: []onnx.Tensor{constantly("w", w.Shape, w.Data...)}, Outputs: []onnx.Value{{Name: "y"}},
@@ -51,7 +52,7 @@ func TestPackedWeights(t *testing.T) {
 		constants, _ := NewConstants(m)
 		want, _ := op.Run(op.Linear{TransB: transposed == 1}, x, w)
 		for range 2 {
-			if got := inference(t, m, constants, x)(); !slices.EqualFunc(got, want.Data, func(a, b float32) bool { return approx.Equal(a, b, 1e-4) }) {
+			if got := inference(t, m, constants, x)(); !slices.EqualFunc(got, want.Data, near) {
 				t.Errorf("transB %d: the product with the packed weight differs", transposed)
 			}
 		}

@@ -19,11 +19,14 @@ func TestMultiply(t *testing.T) {
 		return x
 	}
 	var w gemm.Workspace
-	for i, size := range [][3]int{{1, 1, 1}, {3, Width, depth}, {17, 2*Width + 5, 2*depth + 1}, {blockRows + 9, 3*Width + 17, 70}} {
+	for i, size := range [][3]int{
+		{1, 1, 1}, {3, Width, depth}, {17, 2*Width + 5, 2*depth + 1}, {blockRows + 9, 3*Width + 17, 70},
+	} {
 		m, n, k := size[0], size[1], size[2]
 		want := gemm.Product{
 			M: m, N: n, K: k, TransB: i%2 == 1, Alpha: 0.5, Beta: 0.25, ReLU: true, Bias: uniform(n),
-			A: uniform(m * (k + 1)), LDA: k + 1, B: uniform(k * n), LDB: []int{n, k}[i%2], C: uniform(m * (n + 2)), LDC: n + 2,
+			A: uniform(m * (k + 1)), LDA: k + 1, B: uniform(k * n), LDB: []int{n, k}[i%2],
+			C: uniform(m * (n + 2)), LDC: n + 2,
 		}
 		p, back := want, make([]float32, k*n)
 		p.TransB, p.B, p.C = false, make([]float32, k*n), slices.Clone(want.C)

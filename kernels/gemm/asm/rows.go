@@ -10,7 +10,8 @@ const line = 64
 
 // copyRows emits a kernel that copies short rows. A call per row would cost more than the copy itself.
 func (w *writer) copyRows() {
-	w.Begin("copyRows", "func(dst, src *float32, dstStep, srcStep, rows, vectors int)", "copies rows of whole vectors; steps are in bytes.")
+	w.Begin("copyRows", "func(dst, src *float32, dstStep, srcStep, rows, vectors int)",
+		"copies rows of whole vectors; steps are in bytes.")
 	w.eachVector(func(dst, src, at reg.GPVirtual) {
 		v := w.Vector()
 		w.VMOVUPS(operand.Mem{Base: src, Index: at, Scale: 4}, v)
@@ -21,7 +22,8 @@ func (w *writer) copyRows() {
 // prefetchRows emits a kernel that prefetches rows into the L2 cache.
 func (w *writer) prefetchRows() {
 	w.BeginAlone("prefetchRows", "func(src uintptr, step, rows, bytes int)", "prefetches rows; the step is in bytes.")
-	src, step, rows, bytes, at := w.Argument("src"), w.Argument("step"), w.Argument("rows"), w.Argument("bytes"), w.GP64()
+	src, step, rows, bytes := w.Argument("src"), w.Argument("step"), w.Argument("rows"), w.Argument("bytes")
+	at := w.GP64()
 	w.Label("row")
 	w.XORQ(at, at)
 	w.Label("line")

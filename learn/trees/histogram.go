@@ -143,7 +143,11 @@ func fetch(order []uint32, begin uint32, panel []uint8, width int, values []int6
 // gather copies the bins and quantized gradients of the rows listed in order to the counter's contiguous buffer,
 // starting at position at. panel holds the bins of width columns in row-major order.
 //
+// The race detector would spend much of a test in gather, addEight and addFour. It can skip them, because it sees the
+// same rows in fetch and the same counter in job.hand.
+//
 //go:noinline
+//go:norace
 func (c *counter) gather(at int, order []uint32, begin uint32, panel []uint8, width int, values []int64) {
 	le := binary.LittleEndian
 	for i, row := range order {
@@ -179,6 +183,7 @@ func (c *counter) add(n, width, plane int) {
 // training: one load and one add to memory per table value.
 //
 //go:noinline
+//go:norace
 func addEight(cells *[8][256]int64, bins [][8]uint8, values []int64) {
 	bins = bins[:len(values)]
 	for i, v := range values {
@@ -195,6 +200,7 @@ func addEight(cells *[8][256]int64, bins [][8]uint8, values []int64) {
 }
 
 //go:noinline
+//go:norace
 func addFour(cells *[8][256]int64, bins [][8]uint8, values []int64) {
 	bins = bins[:len(values)]
 	for i, v := range values {

@@ -152,15 +152,18 @@ func stride(n int) int {
 
 // cut selects one row of the request and response a, and stores that row of each input and output tensor in w.row,
 // without copying. The argument at is the row's index, and rows is the batch size. In a tensor with a different
-// number of rows, cut selects the row at the same relative position.
+// number of rows, cut selects a random row at the same relative position.
 func (w *watch) cut(a repository.Answer, at, rows int) {
 	row := w.row
 	for _, tensors := range [][]serving.Tensor{a.In, a.Out} {
 		for i := range tensors {
 			t := &tensors[i]
 			own := max(t.Rows(), 1)
-			size := len(t.Data) / own
-			row[0], row = baseline.Row{Type: t.Type, Data: t.Data[at*own/rows*size:][:size]}, row[1:]
+			size, index := len(t.Data)/own, at
+			if own != rows {
+				index = (at*own + w.random.IntN(own)) / rows
+			}
+			row[0], row = baseline.Row{Type: t.Type, Data: t.Data[index*size:][:size]}, row[1:]
 		}
 	}
 }

@@ -319,3 +319,16 @@ func FuzzBaseline(f *testing.F) {
 		}
 	})
 }
+
+func TestEveryRowOfALongerOutputIsSampled(t *testing.T) {
+	w := watch{row: make([]baseline.Row, 1), random: rand.New(rand.NewPCG(1, 2))}
+	a := repository.Answer{Out: []serving.Tensor{{Type: serving.UINT8, Shape: []int{3, 1}, Data: []byte{0, 1, 2}}}}
+	seen := make(map[byte]bool)
+	for range 50 {
+		w.cut(a, 0, 1)
+		seen[w.row[0].Data[0]] = true
+	}
+	if len(seen) != 3 {
+		t.Errorf("sampled the rows %v, want all 3", seen)
+	}
+}

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/perrow"
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
@@ -89,7 +90,7 @@ func (k *Keeper) Saw(a repository.Answer) {
 	if isText(a) {
 		r.in = a.Asked
 	}
-	apart := r.rows() > 0
+	apart := r.rows() > 0 && perrow.Check(a.Version.Queue, r.out, r.rows()) == nil
 	for _, t := range slices.Concat(r.in, r.out) {
 		r.bytes += int64(len(t.Data))
 		apart = apart && t.Rows() == r.rows()

@@ -309,3 +309,19 @@ func FuzzLabels(f *testing.F) {
 		}
 	})
 }
+
+// constant declares an output of two rows, whatever the number of input rows.
+type constant struct{ first }
+
+func (constant) Outputs() []serving.Spec {
+	return []serving.Spec{{Name: "y", Type: serving.FP32, Shape: []int{2, 1}}}
+}
+
+func TestAnOutputWithoutABatchDimensionIsNotLogged(t *testing.T) {
+	r := newRig(t, t.TempDir(), all, first{1, 1}, repository.Data{})
+	r.version = &repository.Version{Model: "m", Number: 4, Queue: queue.New([]serving.Model{constant{first{1, 1}}}, 8, 8, nil)}
+	r.ask("a", 1, 2)
+	if n := r.metric("gorun_kept_dropped_rows_total"); n != 2 {
+		t.Errorf("%v rows dropped, want 2", n)
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
+	"github.com/gorun-ml/gorun/serving/internal/perrow"
 	"github.com/gorun-ml/gorun/serving/tabular"
 	"github.com/gorun-ml/gorun/serving/texts"
 )
@@ -164,6 +165,9 @@ func (w *Worker) answer(ctx context.Context, part int) (out []byte, err error) {
 		outputs, err := w.model.Run(in)
 		if err != nil {
 			return nil, fmt.Errorf("rows %d to %d: %w", lo+at+1, lo+at+rows, err)
+		}
+		if err := perrow.Check(w.model, outputs, rows); err != nil {
+			return nil, &InputError{Err: fmt.Errorf("%w: use gorun serve instead", err)}
 		}
 		if outputs, err = w.answers.make(outputs); err != nil {
 			return nil, err

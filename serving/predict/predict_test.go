@@ -296,3 +296,24 @@ func TestBadInput(t *testing.T) {
 		}
 	}
 }
+
+func TestAnOutputWithOtherRowsIsRefused(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "flat")
+	_, err := bundle.Write(dir, bundle.Version{Model: &onnx.Model{
+		Name:    "flat",
+		Inputs:  []onnx.Value{{Name: "x", Type: onnx.Float32, Shape: []onnx.Dim{{Name: "rows"}, {Size: 2}}}},
+		Outputs: []onnx.Value{{Name: "y", Type: onnx.Float32, Shape: []onnx.Dim{{Name: "elements"}, {Size: 1}}}},
+		Nodes: []onnx.Node{{
+			Op: "Flatten", Name: "flatten", In: []string{"x"}, Out: []string{"y"},
+			Attributes: []onnx.Attribute{{Name: "axis", Value: int64(2)}},
+		}},
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = "output y has the shape [4 1], whose first dimension is not the batch dimension"
+	err = all(dir, file(t, "in.jsonl", "[1,2]\n[3,4]\n"), nil, filepath.Join(t.TempDir(), "out.csv"))
+	if err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("%v, want %q", err, want)
+	}
+}

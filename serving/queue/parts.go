@@ -13,7 +13,8 @@ import (
 func (q *Queue) inParts(ctx context.Context, in []serving.Tensor, rows int) (out []serving.Tensor, err error) {
 	if q.alone {
 		return nil, &serving.BadRequest{Err: fmt.Errorf("%d rows in a request, at most %d are allowed "+
-			"for a model whose outputs depend on the other rows: see the server's --max-batch", rows, q.most)}
+			"for a model whose outputs depend on the other rows or have no batch dimension: "+
+			"see the server's --max-batch", rows, q.most)}
 	}
 	part := make([]serving.Tensor, len(in))
 	for at := 0; at < rows; at += q.most {

@@ -60,13 +60,15 @@ type request struct {
 // not nil, it is called for each batch.
 //
 // If a model has a Mixes method that returns true, requests are never batched together, so that one client cannot
-// affect another's results. Models with a Close method are closed with the queue.
+// affect another's results. The same holds if an output has no batch dimension. Models with a Close method are closed
+// with the queue.
 func New(models []serving.Model, rows, waiting int, observe func(Work)) *Queue {
 	mixer, mixes := models[0].(interface{ Mixes() bool })
 	q := &Queue{
 		inputs: models[0].Inputs(), outputs: models[0].Outputs(), most: rows, alone: mixes && mixer.Mixes(),
 		room: waiting, models: models, observe: observe,
 	}
+	q.alone = q.alone || slices.ContainsFunc(q.outputs, func(s serving.Spec) bool { return !s.Batched() })
 	for _, m := range models {
 		q.free = append(q.free, newBatch(q, m))
 	}

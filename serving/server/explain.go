@@ -173,6 +173,9 @@ func (s *Server) explainBy(ctx context.Context, v *repository.Version, q explain
 	if answered.Err != nil {
 		return nil, answered.Err
 	}
+	if err := divisible(v, answered.Out, len(q.Instances)); err != nil {
+		return nil, err
+	}
 	run := func(in []serving.Tensor) ([]serving.Tensor, error) { return v.Queue.Run(ctx, in) }
 	var reasons []explanation
 	for i := range q.Instances {

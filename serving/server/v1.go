@@ -13,6 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/access"
+	"github.com/gorun-ml/gorun/serving/internal/perrow"
 	"github.com/gorun-ml/gorun/serving/repository"
 	"github.com/gorun-ml/gorun/serving/rows"
 	"github.com/gorun-ml/gorun/serving/tabular"
@@ -141,6 +142,9 @@ func (s *Server) predictRows(ctx context.Context, name string, body []byte, f, a
 			if errors.Is(err, repository.ErrUnknown) {
 				continue
 			}
+			if err == nil {
+				err = divisible(t.version, outputs, infoFrom(ctx).rows)
+			}
 			answered.write = asJSON(t.predictions)
 			if answered.media == inCSV.media {
 				answered.write = t.lines
@@ -156,11 +160,30 @@ func (s *Server) predictRows(ctx context.Context, name string, body []byte, f, a
 		if err != nil {
 			return nil, answered, &serving.BadRequest{Err: err}
 		}
-		_, outputs, err := s.ask(ctx, repository.Request{Model: name, In: in, ReadFor: v})
+		by, outputs, err := s.ask(ctx, repository.Request{Model: name, In: in, ReadFor: v})
+		if err == nil {
+			err = divisible(by, outputs, in[0].Rows())
+		}
 		if !errors.Is(err, repository.ErrUnknown) { // otherwise the version was just unloaded, so retry
 			return outputs, answered, err
 		}
 	}
+}
+
+// divisible returns an error unless the outputs that version v computed for a request of n rows can be written as a
+// list of predictions. They can if each has one row per request row. They also can if they form a list of another
+// length, such as the boxes and scores of the objects in an image.
+func divisible(v *repository.Version, outputs []serving.Tensor, n int) error {
+	err := perrow.Check(v.Queue, outputs, n)
+	if err == nil {
+		return nil
+	}
+	length := outputs[0].Rows()
+	differs := func(t serving.Tensor) bool { return len(t.Shape) == 0 || t.Rows() != length }
+	if length != n && !slices.ContainsFunc(outputs, differs) {
+		return nil
+	}
+	return &serving.BadRequest{Err: fmt.Errorf("%w: use POST /v2/models/%s/infer, which returns whole outputs", err, v.Model)}
 }
 
 // A format is a media type for KServe V1 requests and responses, JSON or CSV, with the functions that parse and

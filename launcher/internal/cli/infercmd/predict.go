@@ -1,6 +1,7 @@
 package infercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,6 +77,9 @@ columns by name.`,
 			if o.batch < 1 || o.workers < 0 {
 				return launcher.Usage("predict: --batch must be positive, and --workers must not be negative")
 			}
+			if err := control.CheckThreads(env.Options.Threads); err != nil {
+				return launcher.Usage(fmt.Sprintf("predict: --threads %d: %v", env.Options.Threads, err))
+			}
 			return runPredict(env, cmd, o, args[0], args[1])
 		},
 	}
@@ -97,6 +101,7 @@ columns by name.`,
 	o.engine.AddFlag(f)
 	f.IntVar(&o.batch, "batch", 256, "run the model on batches of `N` rows")
 	f.IntVar(&o.workers, "workers", 0, "without -np, run `N` batches concurrently (default: one per core)")
+	f.IntVar(&env.Options.Threads, "threads", 0, "compute on up to `N` threads, per rank with -np (default: one per core)")
 	f.StringVarP(&env.Ranks, "np", "n", "", "divide the rows among `N` ranks; also -np")
 	env.Hosts.AddSSHFlags(f)
 	return cmd
@@ -180,7 +185,7 @@ func runPredict(env *cli.Env, cmd *cobra.Command, o predictFlags, bundle, input 
 	if shared {
 		err = predictRanks(env, cmd, plan.Output)
 	} else {
-		err = predictLocally(cmd.Context(), env, w, plan, done, o.workers)
+		err = predictLocally(cmd.Context(), env, w, plan, done, localWorkers(o.workers, env.Options.Threads))
 	}
 	if err != nil || env.Status != 0 {
 		return err
@@ -200,11 +205,15 @@ func runPredict(env *cli.Env, cmd *cobra.Command, o predictFlags, bundle, input 
 	return nil
 }
 
+// localWorkers returns the number of concurrent batches for the values of --workers and --threads, where 0 is the
+// default. Without -np, each batch runs on one thread.
+func localWorkers(workers, threads int) int {
+	workers = cmp.Or(workers, threads, runtime.GOMAXPROCS(0))
+	return min(workers, cmp.Or(threads, workers))
+}
+
 // predictLocally runs the prediction in this process. done is the number of rows that an earlier attempt completed.
 func predictLocally(ctx context.Context, env *cli.Env, w *predict.Worker, plan *predict.Plan, done, workers int) error {
-	if workers == 0 {
-		workers = runtime.GOMAXPROCS(0)
-	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	env.Listen()

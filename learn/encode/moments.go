@@ -10,8 +10,7 @@ import (
 // unit normalizes a column's values into [-1, 1] by subtracting shift and dividing by size. A column that contains
 // 0 is not shifted, so sparse rows can still skip their zeros.
 //
-// Columns are normalized because their exact sums share one fixed-point scale. Otherwise a column of large values,
-// such as nanoseconds, would make a column of small fractions lose precision.
+// The shift prevents a large mean from canceling a small variance.
 type unit struct{ shift, size, per float64 }
 
 func unitOf(c table.Column) unit {

@@ -57,7 +57,6 @@ func (r *rows) derive(t executor, o *objective) (measure, []scale, error) {
 	if err != nil {
 		return measure{}, nil, err
 	}
-	// Sums that may differ by many powers of ten don't share a scale.
 	losses, gradients, weights := exact.New(2), exact.New(2*k), exact.New(1+k)
 	for i, tally := range tallies {
 		losses.Add(0, []float64{tally.loss, tally.second})

@@ -76,3 +76,41 @@ func TestQuantileLeavesAreWeightedQuantiles(t *testing.T) {
 		}
 	}
 }
+
+func TestMetricsAreRightForTargetsOfAnySize(t *testing.T) {
+	const rows = 200
+	for _, objective := range []string{Squared, Huber, Quantile, Poisson} {
+		for _, unit := range []float32{1e-36, 1e24, 1e35} {
+			m := table.Memory{Columns: []table.Column{{Name: "x"}}}
+			for r := range rows {
+				m.Dense, m.Target = append(m.Dense, float32(r%2)), append(m.Target, unit*float32(1+r))
+			}
+			model := alone(t, m, Options{Objective: objective, Trees: 1})
+			var sizes, squares, covered float64
+			for r, score := range scoresOf(model, m) {
+				prediction := float64(score)
+				if objective == Poisson {
+					prediction = math.Exp(prediction)
+				}
+				e := prediction - float64(m.Target[r])
+				sizes += math.Abs(e)
+				squares += e * e
+				if e >= 0 {
+					covered++
+				}
+			}
+			wanted := map[string]float64{"mae": sizes / rows}
+			switch objective {
+			case Squared:
+				wanted["rmse"] = math.Sqrt(squares / rows)
+			case Quantile:
+				wanted = map[string]float64{"coverage": covered / rows}
+			}
+			for name, want := range wanted {
+				if got := model.metrics[name]; !approx.Equal(got/want, 1, 0.011) {
+					t.Errorf("%s with targets times %v: %s is %v, want %v", objective, unit, name, got, want)
+				}
+			}
+		}
+	}
+}

@@ -81,3 +81,26 @@ func TestRanksGetOneRanksBits(t *testing.T) {
 		})
 	}
 }
+
+func TestTotalsOfAnySizeKeepTheirPrecision(t *testing.T) {
+	terms := []float64{0x3p900, 0x5p-900, 7, -0x9p100}
+	for n := 1; n <= 3; n++ {
+		learntest.Run(t, n, func(s *worker.Session) error {
+			sum, other, out := New(len(terms)), New(len(terms)), make([]float64, len(terms))
+			sum.Add(0, terms)
+			other.AddAt(s.Rank(), terms[s.Rank()]*0x1p45)
+			sum.Merge(other)
+			err := sum.Total(s, out)
+			for i, term := range terms {
+				want := float64(n) * term
+				if i < n {
+					want += term * 0x1p45
+				}
+				if out[i] != want {
+					t.Errorf("rank %d of %d: total %d is %v, want %v", s.Rank(), n, i, out[i], want)
+				}
+			}
+			return err
+		})
+	}
+}

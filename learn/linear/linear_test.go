@@ -162,6 +162,22 @@ func TestLargeMeansAndScalesChangeNothing(t *testing.T) {
 	})
 }
 
+func TestTheScaleOfTheTargetDoesNotMatter(t *testing.T) {
+	rmse := func(unit float32) float64 {
+		m := sample(Squared, 300, 0)
+		for i := range m.Target {
+			m.Target[i] *= unit
+		}
+		return matrixtest.Fit(t, Fit, matrixtest.Table(t, m), Options{}).metrics["rmse"] / float64(unit)
+	}
+	want := rmse(1)
+	for _, unit := range []float32{0x1p-100, 0x1p-60, 0x1p60, 0x1p100} {
+		if got := rmse(unit); !approx.Equal(got, want, 1e-5) {
+			t.Errorf("targets times %v: the RMSE is %v times that, want %v", unit, got, want)
+		}
+	}
+}
+
 func TestScoresAndValidation(t *testing.T) {
 	for _, l := range []Loss{Poisson, Logistic, Softmax} {
 		m, valid := sample(l, 300, 50), sample(l, 500, 50)
@@ -249,7 +265,7 @@ func TestRefusals(t *testing.T) {
 		{Squared, func(m *table.Memory) { m.Target = nil }, Options{}, "no target"},
 		{Squared, func(m *table.Memory) { clear(m.Weight) }, Options{}, "weights of all rows are 0"},
 		{Squared, func(m *table.Memory) { m.Dense[2] = float32(math.NaN()) }, Options{}, `column "2" has 1 missing values`},
-		{Squared, func(m *table.Memory) { m.Dense[2] = 1e30 }, Options{}, `column "2" has values as large as`},
+		{Squared, func(m *table.Memory) { m.Dense[2] = 1e30 }, Options{}, `column "2" has values as large as 1e+30,`},
 		{Squared, func(m *table.Memory) { clear(m.Dense); m.Columns[1].Categories = []string{"x"} }, Options{}, `column "1" has categories`},
 		{Softmax, func(m *table.Memory) { clear(m.Target) }, Options{}, `only the class "a"`},
 		{Poisson, func(m *table.Memory) { clear(m.Target) }, Options{Loss: Poisson}, "0 in all rows"},

@@ -33,8 +33,7 @@ func (st *State) Moments(r *Rows) (Moments, error) {
 }
 
 // measure computes the column means and variances into m, from values that are shifted and scaled into [−1, 1].
-// This prevents a large mean from canceling a small variance, and a column of large values from reducing the
-// precision of a column of small values.
+// This prevents a large mean from canceling a small variance.
 func (r *Rows) measure(m *Moments) error {
 	d := r.Columns
 	pivot, unit := make([]float64, d), make([]float64, d)
@@ -42,7 +41,7 @@ func (r *Rows) measure(m *Moments) error {
 		low, high := float64(c.Min), float64(c.Max)
 		if far := max(-low, high); far > largest {
 			return Refuse("column %q has values as large as %g, whose squares overflow: "+
-				"add --scale (in Go, encode.Fit), or leave the column out with --ignore", c.Name, far)
+				"add --scale (in Go, encode.Fit), or leave the column out with --ignore", c.Name, float32(far))
 		}
 		pivot[j], unit[j] = min(max(0, low), high), 1
 		if high > low {

@@ -206,6 +206,17 @@ func TestFewerDistinctRowsThanClusters(t *testing.T) {
 	}
 }
 
+func TestWeightsMayAddUpToMoreThanFloat32Holds(t *testing.T) {
+	m := matrixtest.Random(1, 1500, 3, 1, 0)
+	want := matrixtest.Fit(t, Fit, matrixtest.Table(t, m), Options{K: 3})
+	const unit = 0x1p125
+	for i := range m.Weight {
+		m.Weight[i] *= unit
+	}
+	got := matrixtest.Fit(t, Fit, matrixtest.Table(t, m), Options{K: 3})
+	matrixtest.Near(t, "inertia", got.Inertia/unit, want.Inertia, 1e-6)
+}
+
 func TestSameBitsOnAnyRanks(t *testing.T) {
 	matrixtest.Both(t, matrixtest.Random(4, 3300, 7, 0.5, 100), func(t *testing.T, rows *table.Table) {
 		matrixtest.Alike(t, Fit, rows, Options{K: 6, Iterations: 20, Seed: 1})

@@ -20,11 +20,13 @@ const (
 
 // around returns a new space (a set of rows to cluster) that consists only of the rows of b, such as the candidate
 // centers that k-means|| sampled from s. Every rank must pass the same b, so that each can cluster the result
-// locally, without communication. The row weights of b must add up to the total weight of s.
-func (s *space) around(b table.Block) *space {
+// locally, without communication. The row weights of b must add up to the total weight of s times unit,
+// which is a power of two.
+func (s *space) around(b table.Block, unit float64) *space {
 	rows := *s.Rows
 	rows.Blocks = []table.Block{b}
-	local := &space{Rows: &rows, local: true, weight: s.weight, scale: slices.Clone(s.scale)}
+	local := &space{Rows: &rows, local: true, weight: s.weight * unit, scale: slices.Clone(s.scale)}
+	local.scale[s.Columns] /= unit
 	// A sparse candidate may be far larger than the rows that it represents, so recompute the scales.
 	sizes := make([]float64, s.Columns)
 	for i := range b.Rows {

@@ -149,6 +149,11 @@ func (w *sampler) summary() (*space, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Weights are stored as float32. An infinite one would make inertias NaN, so huge weights are scaled down.
+	unit := 1.0
+	if w.weight > math.MaxFloat32/2 {
+		unit = 0x1p-64
+	}
 	var all table.Block
 	empty(&all, sparse)
 	mean := make([]float32, d)
@@ -161,7 +166,7 @@ func (w *sampler) summary() (*space, error) {
 			w.mean(total, i, mean)
 			p.Values = mean
 		}
-		extend(&all, p.Index, p.Values, float64(total[(i+1)*width-1])/w.scale[d])
+		extend(&all, p.Index, p.Values, float64(total[(i+1)*width-1])/w.scale[d]*unit)
 	}
-	return w.around(all), nil
+	return w.around(all, unit), nil
 }

@@ -69,6 +69,6 @@ func TestColumnsGiveTheSameTableAsRows(t *testing.T) {
 
 func TestBadParquetCellsAreNamedByTheirRow(t *testing.T) {
 	o := Options{Target: "y", Weight: "w", pieceBytes: 1 << 10}
-	refused(t, `row 1500, column "w"`, opening(o, mixedFile(t, func(rows []mixedRow) { rows[1500].W = -1 })))
-	refused(t, `row 2050, column "x"`, opening(o, mixedFile(t, func(rows []mixedRow) { rows[2050].X = float32(math.Inf(1)) })))
+	refused(t, `row 1501, column "w"`, opening(o, mixedFile(t, func(rows []mixedRow) { rows[1500].W = -1 })))
+	refused(t, `row 2051, column "x"`, opening(o, mixedFile(t, func(rows []mixedRow) { rows[2050].X = float32(math.Inf(1)) })))
 }

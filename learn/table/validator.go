@@ -99,11 +99,12 @@ func (f *file) cell(e *cellError) error {
 	return f.fail(fmt.Errorf("%s, column %q: %w", f.row(e.at.Line), e.column, e.error))
 }
 
+// row names a row for the user, counting from 1. line is a line number in a text file, and a row index in any other.
 func (f *file) row(line int) string {
 	if f.format.text() {
 		return fmt.Sprintf("line %d", line)
 	}
-	return fmt.Sprintf("row %d", line)
+	return fmt.Sprintf("row %d", line+1)
 }
 
 // numbers returns an error if a non-categorical field has a cell that is invalid or ambiguous.

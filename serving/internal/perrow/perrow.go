@@ -19,7 +19,8 @@ type Model interface {
 func Check(m Model, out []serving.Tensor, rows int) error {
 	dynamic, specs := m.Inputs()[0].Batched(), m.Outputs()
 	for i, t := range out {
-		if t.Rows() != rows || rows > 1 && dynamic && !specs[i].Batched() {
+		fixed := len(specs[i].Shape) > 0 && !specs[i].Batched() // a model need not declare an output's shape
+		if t.Rows() != rows || rows > 1 && dynamic && fixed {
 			return fmt.Errorf("output %s has the shape %v, whose first dimension is not the batch dimension", t.Name, t.Shape)
 		}
 	}

@@ -151,6 +151,8 @@ func gorun_do(number C.int, c *C.gorun_call) (failed *C.char) {
 
 // gorun_post starts a point-to-point send or receive on the group whose handle is number. The caller chooses id to
 // identify the message. data must stay valid until gorun_finished has returned that id.
+//
+//export gorun_post
 func gorun_post(number, id, send, peer, tag, element C.int64_t, data unsafe.Pointer, bytes C.int64_t, failed **C.char) {
 	g := get(number)
 	if g.Group == nil {

@@ -4,6 +4,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/control"
 )
 
 const closedByPeer = "RuntimeError: [gloo/transport/tcp/pair.cc:547] Connection closed by peer [127.0.0.1]:4"
@@ -63,6 +65,14 @@ func TestFrozenRankOfGang(t *testing.T) {
 	p := startedGang(t, given).tell(Frozen{"0.1", 4711}, Frozen{"1.1", 4712}).wait(time.Hour)
 	p.did = nil
 	p.tell(Frozen{"0.1", 0}).wait(time.Second).want("note rank 0 (host h, pid 4711) is running again")
+}
+
+// A rank may reach the worker API just as the job stops it for a restart, and then reports that it was stopped.
+func TestARankThatIsStoppedForARestartDoesNotEndTheJob(t *testing.T) {
+	p := startedGang(t, func(r *Rules) { r.GangRestarts = true }).exit("1.1", Ending{Status: 137, Signal: syscall.SIGKILL})
+	p.did = nil
+	p.register("0.1").tell(Failed{control.Failure{Member: "0.1", Kind: control.KindStopped, Status: control.StatusTemporary}}).
+		exit("0.1", Ending{Status: control.StatusTemporary}).want("start 0.2", "start 1.2")
 }
 
 func TestSparesStartOnceTheProgramJoins(t *testing.T) {

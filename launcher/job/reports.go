@@ -45,6 +45,9 @@ func (j *Job) failed(f control.Failure, now time.Time) {
 	if c == nil || c.exited || c.released || j.useless(c) {
 		return
 	}
+	if j.phase == restarting && f.Kind == control.KindStopped { // by the job's own SIGTERM
+		return
+	}
 	if f.Kind == control.KindHelp {
 		if j.phase == training {
 			j.windDown(control.Command{Stop: true, Why: f.Detail}, now) // a signal could end rank 0 before it prints the help

@@ -140,6 +140,25 @@ func TestAModelThatMixesRowsGetsOneRequestAtATime(t *testing.T) {
 	})
 }
 
+// unbatched is a model that declares an output with a fixed first dimension.
+type unbatched struct{ *reverser }
+
+func (unbatched) Outputs() []serving.Spec {
+	return []serving.Spec{{Name: "y", Type: serving.UINT8, Shape: []int{2, 3}}}
+}
+
+func TestAnOutputWithoutABatchDimensionIsNotComputedInParts(t *testing.T) {
+	m := &reverser{let: make(chan struct{}, 2)}
+	m.let <- struct{}{}
+	m.let <- struct{}{}
+	q := New([]serving.Model{unbatched{m}}, 1, 16, nil)
+	defer q.Close()
+	var bad *serving.BadRequest
+	if _, err := q.Run(t.Context(), rows(1, 2, 3, 4, 5, 6)); !errors.As(err, &bad) || len(m.rows) > 0 {
+		t.Errorf("got error %v after batches of %v rows, want a refusal before any batch", err, m.rows)
+	}
+}
+
 func TestRequestsThatCanNotBeAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &reverser{let: make(chan struct{}, 8)}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/gorun-ml/gorun/collective/internal/ranktree"
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/topology"
 )
@@ -96,23 +97,42 @@ const noLane = 1 << 8
 
 // agree negotiates the resources for a new process group: n consecutive transport lanes that are free on every
 // member, the initial tick of their shared-memory clocks, and an epoch (the unique part of the group ID) that no
-// member has used. The first member collects the state of the other members and decides.
+// member has used. The members combine their state along a tree, and the first member decides.
 func (c *core) agree(members []int, n int) (at start, epoch uint64, err error) {
 	c.mu.Lock()
 	free, epoch, tick := c.free, c.epoch+1, c.tick
 	c.mu.Unlock()
-	first := 0
 	tag := transport.Tag{Kind: uint8(grouping), Bytes: uint64(digest(members))}
 	var frame [24]byte
 	le := binary.LittleEndian
-	if c.rank != members[0] {
-		conn, err := c.mesh.Conn(members[0], groupLane)
+	put := func(lanes uint64) {
+		le.PutUint64(frame[:], lanes)
+		le.PutUint64(frame[8:], epoch)
+		le.PutUint32(frame[16:], tick)
+	}
+	parent, children := ranktree.Of(slices.Index(members, c.rank), len(members))
+	conns := make([]transport.Conn, len(children))
+	for i, child := range children {
+		if conns[i], err = c.mesh.Conn(members[child], groupLane); err != nil {
+			return start{}, 0, err
+		}
+		if err := conns[i].Recv(tag, frame[:], nil); err != nil {
+			return start{}, 0, err
+		}
+		free &= le.Uint64(frame[:])
+		epoch = max(epoch, le.Uint64(frame[8:]))
+		tick = later(tick, le.Uint32(frame[16:]))
+	}
+	first := findLanes(free, n)
+	if first < 0 {
+		first = noLane
+	}
+	if parent >= 0 {
+		conn, err := c.mesh.Conn(members[parent], groupLane)
 		if err != nil {
 			return start{}, 0, err
 		}
-		le.PutUint64(frame[:], free)
-		le.PutUint64(frame[8:], epoch)
-		le.PutUint32(frame[16:], tick)
+		put(free)
 		if err := conn.Send(tag, frame[:]); err != nil {
 			return start{}, 0, err
 		}
@@ -120,29 +140,11 @@ func (c *core) agree(members []int, n int) (at start, epoch uint64, err error) {
 			return start{}, 0, err
 		}
 		first, epoch, tick = int(le.Uint64(frame[:])), le.Uint64(frame[8:]), le.Uint32(frame[16:])
-	} else {
-		conns := make([]transport.Conn, len(members))
-		for i, r := range members[1:] {
-			if conns[i], err = c.mesh.Conn(r, groupLane); err != nil {
-				return start{}, 0, err
-			}
-			if err := conns[i].Recv(tag, frame[:], nil); err != nil {
-				return start{}, 0, err
-			}
-			free &= le.Uint64(frame[:])
-			epoch = max(epoch, le.Uint64(frame[8:]))
-			tick = later(tick, le.Uint32(frame[16:]))
-		}
-		if first = findLanes(free, n); first < 0 {
-			first = noLane
-		}
-		le.PutUint64(frame[:], uint64(first))
-		le.PutUint64(frame[8:], epoch)
-		le.PutUint32(frame[16:], tick)
-		for i := range members[1:] {
-			if err := conns[i].Send(tag, frame[:]); err != nil {
-				return start{}, 0, err
-			}
+	}
+	put(uint64(first))
+	for _, conn := range conns {
+		if err := conn.Send(tag, frame[:]); err != nil {
+			return start{}, 0, err
 		}
 	}
 	c.mu.Lock()

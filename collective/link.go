@@ -76,6 +76,6 @@ func (w *watchdog) listen(l *link) {
 			l.leave()
 			return
 		}
-		w.handle(r)
+		w.handle(r, l)
 	}
 }

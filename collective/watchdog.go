@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gorun-ml/gorun/collective/internal/ranktree"
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
@@ -17,7 +18,7 @@ const watchInterval = 50 * time.Millisecond
 // That happens in two cases: all ranks are waiting for frames that the others never send, or some ranks have
 // finished an operation that others are still in.
 //
-// A rank that has been blocked for a while reports its operation to rank 0, which relays the report to all ranks. A
+// A rank that has been blocked for a while reports its operation to all ranks, along the tree of package ranktree. A
 // rank that started a different operation at the same sequence number of that lane closes the mesh, with an error
 // that names both operations. While operations complete promptly, the only costs are recording each operation and
 // running a timer.
@@ -30,11 +31,11 @@ type watchdog struct {
 	wake  chan struct{} // capacity 1; starts the timer
 	stop  chan struct{}
 	done  sync.WaitGroup
-	links []*link // on rank 0, one per peer; on other ranks, one to rank 0
+	links []*link // to this rank's neighbors in the tree
 
 	mu      sync.Mutex
 	records map[recordKey]*record
-	relayed map[recordKey]report // on rank 0, the last report relayed for each lane
+	relayed map[recordKey]*[relayedLen]*report // the last reports relayed for each lane, by sequence number
 	found   []*record
 }
 
@@ -45,6 +46,10 @@ type recordKey struct {
 
 // historyLen is the number of recent operations that the watchdog remembers per lane.
 const historyLen = 256
+
+// relayedLen is the number of consecutive operations in which ranks can be blocked without their reports being
+// relayed repeatedly.
+const relayedLen = 8
 
 // A record holds the current and recent operations of one lane, for the watchdog and the flight recorder.
 type record struct {
@@ -72,17 +77,17 @@ func newWatchdog(c *core, size int) *watchdog {
 	w := &watchdog{
 		core: c, size: size, began: time.Now(),
 		wake: make(chan struct{}, 1), stop: make(chan struct{}),
-		records: map[recordKey]*record{}, relayed: map[recordKey]report{},
+		records: map[recordKey]*record{}, relayed: map[recordKey]*[relayedLen]*report{},
 	}
 	if size < 2 {
 		return w
 	}
-	if c.rank == 0 {
-		for r := 1; r < size; r++ {
-			w.links = append(w.links, &link{peer: r})
-		}
-	} else {
-		w.links = append(w.links, &link{peer: 0})
+	parent, children := ranktree.Of(c.rank, size)
+	if parent >= 0 {
+		w.links = append(w.links, &link{peer: parent})
+	}
+	for _, child := range children {
+		w.links = append(w.links, &link{peer: child})
 	}
 	for _, l := range w.links {
 		w.done.Go(func() { w.listen(l) })
@@ -178,7 +183,7 @@ func (w *watchdog) check() bool {
 		due := report{rank: w.core.rank, key: r.key, tag: r.tags[(r.begun-1)%historyLen]}
 		r.mu.Unlock()
 		if late {
-			w.forward(due)
+			w.forward(due, nil)
 		}
 	}
 	return busy
@@ -208,26 +213,29 @@ func (w *watchdog) all() []*record {
 	return w.found
 }
 
-// forward sends r, a report of a blocked operation, to rank 0. On rank 0, it sends r to every rank but its author.
-func (w *watchdog) forward(r report) {
+// forward sends r, a report of a blocked operation, on all links except the one that it came from.
+func (w *watchdog) forward(r report, from *link) {
 	for _, l := range w.links {
-		if l.peer != r.rank {
+		if l != from {
 			l.send(r)
 		}
 	}
 }
 
 // handle compares a peer's report of a blocked operation with this rank's current and past operations, and fails
-// the mesh if they differ. Rank 0 also relays the report.
-func (w *watchdog) handle(r report) {
+// the mesh if they differ. Otherwise it relays the report.
+func (w *watchdog) handle(r report, from *link) {
 	w.mu.Lock()
 	mine := w.records[r.key]
 	pass := false
-	if w.core.rank == 0 {
+	if len(w.links) > 1 {
+		if w.relayed[r.key] == nil {
+			w.relayed[r.key] = new([relayedLen]*report)
+		}
 		// Many ranks may be blocked in the same operation. Relaying one rank's reports is enough.
-		last, seen := w.relayed[r.key]
-		if pass = !seen || last.tag != r.tag || last.rank == r.rank; pass {
-			w.relayed[r.key] = r
+		last := &w.relayed[r.key][r.tag.Seq%relayedLen]
+		if pass = *last == nil || (*last).tag != r.tag || (*last).rank == r.rank; pass {
+			*last = new(r)
 		}
 	}
 	w.mu.Unlock()
@@ -239,7 +247,7 @@ func (w *watchdog) handle(r report) {
 		}
 	}
 	if pass {
-		w.forward(r)
+		w.forward(r, from)
 	}
 }
 

@@ -31,11 +31,29 @@ const smallWorld = 8
 // order of [Algorithms], whose predicted time is within 10% of the best. It never chooses [ParameterServer]. The
 // result depends only on the arguments, so ranks with the same Links make the same choice.
 //
-// Select simulates the candidates in order of their lower bounds, cuts off those that cannot win, and stops once
-// the choice is certain. That takes milliseconds for 16 ranks and up to a second for 1,024, so callers should cache
-// the result per size class.
+// Up to 32 ranks, Select simulates the candidates, which takes milliseconds, so callers should cache the result per
+// size class. For more ranks, it uses formulas, and avoids the algorithms that connect all pairs of ranks.
 func Select(w World, c Collective, bytes int64, l Links) Choice {
+	if w.Size() > largeWorld {
+		w.index = &index{byHost: w.ByHost()} // the formulas need no more
+		return choose(w, c, bytes, predictAll(w, c, bytes, l))
+	}
 	w = w.indexed()
+	return choose(w, c, bytes, simulateAll(w, c, bytes, l))
+}
+
+// predictAll returns the run time of each algorithm for c, in nanoseconds, according to the formulas.
+func predictAll(w World, c Collective, bytes int64, l Links) (times []float64) {
+	m := newModel(w, &l)
+	for _, n := range AlgorithmsFor(c.Kind) {
+		times = append(times, m.predict(n, float64(bytes)))
+	}
+	return times
+}
+
+// simulateAll returns the simulated run time of each algorithm for c, in nanoseconds. It simulates them in order of
+// their lower bounds, and stops once the choice is certain. Those that cannot win get an infinite time.
+func simulateAll(w World, c Collective, bytes int64, l Links) []float64 {
 	candidates := AlgorithmsFor(c.Kind)
 	times, least := make([]float64, len(candidates)), make([]float64, len(candidates))
 	small := w.Size() <= smallWorld // estimating a bound would cost as much as building all plans
@@ -69,6 +87,12 @@ func Select(w World, c Collective, bytes int64, l Links) Choice {
 			break
 		}
 	}
+	return times
+}
+
+// choose returns the first algorithm for c whose time is within the margin of the best.
+func choose(w World, c Collective, bytes int64, times []float64) Choice {
+	candidates, best := AlgorithmsFor(c.Kind), slices.Min(times)
 	winner, next := -1, -1
 	for i, took := range times {
 		switch {

@@ -130,7 +130,10 @@ func (e *JoinError) Error() string {
 		names = append(names, fmt.Sprintf("%d on %s (%s)", p.Rank, p.Host, p.Addr))
 	}
 	noun := "rank "
-	if len(names) > 1 {
+	switch {
+	case len(names) == 0: // a rank of a large job knows only about its neighbors
+		noun = "some ranks"
+	case len(names) > 1:
 		noun = "ranks "
 	}
 	return fmt.Sprintf("generation %d: %s%s did not join: %v", e.Generation, noun, strings.Join(names, ", "), e.Err)

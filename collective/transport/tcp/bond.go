@@ -139,10 +139,11 @@ func (f *Fabric) keep(addr string, b *bond) {
 	f.bonds[addr] = b
 }
 
-// inherit gives the new mesh m the idle connections (bonds) that the previous generation left to m's peers, and
-// closes all other bonds. The fabric must be locked.
+// inherit gives the new mesh m the idle connections (bonds) that the previous generation left to m's neighbors,
+// and closes all other bonds. The fabric must be locked.
 func (f *Fabric) inherit(m *Mesh) {
-	for rank, p := range m.peers {
+	for _, rank := range m.neighbors {
+		p := m.peers[rank]
 		if b := f.bonds[p.Addr]; b != nil {
 			m.bonds[rank] = b
 			delete(f.bonds, p.Addr)

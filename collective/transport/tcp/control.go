@@ -28,6 +28,9 @@ type control struct {
 func (m *Mesh) addControl(peer transport.Peer, conn *wire, answer func(status) error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if answer != nil && m.err == nil && peer.Rank < m.self && m.pairings[peer.Rank] != nil {
+		return errCrossed
+	}
 	if err := m.needsControl(peer); err != nil {
 		return err
 	}
@@ -56,26 +59,30 @@ func (m *Mesh) admit(peer transport.Peer, conn *wire, answer func(status) error)
 		b.close() // the peer has discarded the bond
 	}
 	delete(m.bonds, peer.Rank)
+	c.mu.Lock() // until the handshake is complete
+	m.paired(peer.Rank, nil)
 	m.work.Go(func() { m.readControl(c, answer) })
 }
 
-// joined records that one more peer has joined.
+// joined records that one more neighbor has joined.
 func (m *Mesh) joined() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.present++
-	if m.present == len(m.peers) {
+	if m.present == len(m.neighbors) {
 		close(m.full)
 	}
 }
 
-// readControl handles a peer's control messages until the last message or an error.
+// readControl completes the handshake and unlocks c. It then handles a peer's control messages until the last
+// message or an error.
 func (m *Mesh) readControl(c *control, answer func(status) error) {
 	var err error
 	if answer != nil {
 		err = answer(statusTaken)
 	}
-	if err == nil {
+	c.mu.Unlock()
+	if err == nil && m.isNeighbor(c.peer.Rank) {
 		m.joined()
 	}
 	bye, aborted := false, false
@@ -100,6 +107,7 @@ func (m *Mesh) readControl(c *control, answer func(status) error) {
 			close(c.left)
 		case h.kind == kindOpen && h.tag.Seq < transport.MaxLanes:
 			m.opened(laneKey{c.peer.Rank, int(h.tag.Seq)})
+		case m.signaled(c.peer.Rank, h.kind):
 		default:
 			err = fmt.Errorf("%w: message of kind %d on a control connection", transport.ErrCorrupt, h.kind)
 		}
@@ -109,7 +117,7 @@ func (m *Mesh) readControl(c *control, answer func(status) error) {
 	}
 }
 
-// notifyPeers sends all peers a goodbye, or an abort with its cause.
+// notifyPeers sends all connected peers a goodbye, or an abort with its cause.
 func (m *Mesh) notifyPeers(controls []*control, cause error) {
 	h, body := header{kind: kindBye}, []byte(nil)
 	if cause != transport.ErrClosed {

@@ -141,6 +141,8 @@ func (m *Mesh) try(ctx context.Context, peer transport.Peer, lane uint16) (conn 
 		return nil, false, versionError(f.c.Version, no.theirs)
 	case statusStale:
 		return nil, false, staleError(m.gen, no.newest)
+	case statusCrossed:
+		return nil, false, errCrossed
 	case statusBusy:
 		return nil, true, fmt.Errorf("rank %d has too many connections waiting for future generations", peer.Rank)
 	default:

@@ -1,6 +1,7 @@
 // Package tcp is a transport that connects the ranks of a job over TCP. Start with [Listen].
 //
-// Each pair of ranks has one control connection, which detects failures, and one connection for each lane in use.
+// A pair of ranks has one control connection, which detects failures, and one connection for each lane in use. In a
+// job with more than 16 ranks, a pair connects only when it first needs a lane.
 // Every connection starts with a handshake in which both sides prove that they know the job's secret. When a
 // generation fails, the surviving ranks reuse their connections for the next one.
 //
@@ -17,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gorun-ml/gorun/collective/internal/ranktree"
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/internal/net/pinned"
 )
@@ -25,6 +27,7 @@ import (
 type Fabric struct {
 	c        Config
 	key      []byte
+	dense    int // the most ranks for which all pairs connect at the start
 	listener *net.TCPListener
 	ctx      context.Context // canceled when the fabric closes
 	cancel   context.CancelCauseFunc
@@ -57,7 +60,7 @@ func Listen(c Config) (*Fabric, error) {
 		return nil, err
 	}
 	f := &Fabric{
-		c: c, key: key, listener: listener.(*net.TCPListener),
+		c: c, key: key, dense: ranktree.Flat, listener: listener.(*net.TCPListener),
 		meshes: map[uint64]*Mesh{}, parked: map[parking]*inbound{}, bonds: map[string]*bond{},
 	}
 	if c.Encrypt {

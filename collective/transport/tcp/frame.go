@@ -32,6 +32,8 @@ const (
 	kindRest  // follows an abort: total bytes sent per lane
 	kindJoin  // starts the next generation on this connection
 	kindJoined
+	kindReady // in a sparse mesh: the sender's subtree is connected
+	kindStart // in a sparse mesh: all ranks are connected
 )
 
 type header struct {
@@ -68,7 +70,7 @@ func (h *header) decode(b *[headerBytes]byte) error {
 	h.kind, h.flags = b[2], b[3]
 	h.length = binary.LittleEndian.Uint64(b[4:])
 	h.tag = transport.TagOf((*[transport.TagBytes]byte)(b[12:]))
-	if h.kind < kindData || h.kind > kindJoined || h.flags&^flagSum != 0 {
+	if h.kind < kindData || h.kind > kindStart || h.flags&^flagSum != 0 {
 		return errFrame
 	}
 	return nil

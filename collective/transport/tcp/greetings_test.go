@@ -19,6 +19,7 @@ func TestHandshakesAreBegunByAndBy(t *testing.T) {
 	c := testConfig()
 	c.Handshake = time.Minute
 	f := listen(t, c)
+	f.dense = ranks // a sparse mesh would dial only one rank at first
 	peers := make([]transport.Peer, ranks)
 	for rank := range peers {
 		peers[rank] = transport.Peer{Rank: rank, Host: "h", Addr: silent.Addr().String()}

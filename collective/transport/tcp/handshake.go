@@ -119,9 +119,10 @@ const (
 	statusTaken status = 1 + iota
 	statusAuth         // the proof is wrong
 	statusVersion
-	statusStale // A has already left the generation
-	statusRank  // A is not the rank that D asked for, or is already connected to D
-	statusBusy  // D should retry later
+	statusStale   // A has already left the generation
+	statusRank    // A is not the rank that D asked for, or is already connected to D
+	statusBusy    // D should retry later
+	statusCrossed // A is dialing D, and that connection will be used
 )
 
 func jobKey(secret [32]byte, job string) ([]byte, error) {

@@ -55,15 +55,17 @@ func (m *Mesh) Conn(peer, number int) (transport.Conn, error) {
 	if _, ok := m.peers[peer]; !ok {
 		return nil, fmt.Errorf("rank %d requested a lane to rank %d, which is not its peer in generation %d", m.self, peer, m.gen)
 	}
+	c, err := m.controlTo(m.peers[peer])
+	if err != nil {
+		return nil, err
+	}
 	l, first := m.lane(laneKey{peer, number})
 	if first {
-		if err := m.establish(l); err != nil {
+		if err := m.establish(l, c); err != nil {
 			return nil, err
 		}
 	}
-	m.mu.Lock()
-	left := m.controls[peer].left
-	m.mu.Unlock()
+	left := c.left
 	timer := time.NewTimer(laneTimeout)
 	defer timer.Stop()
 	for {
@@ -110,17 +112,14 @@ func (m *Mesh) newLane(key laneKey) *lane {
 	return l
 }
 
-// establish dials the lane, or asks the peer to dial if this rank is the lower one.
-func (m *Mesh) establish(l *lane) error {
+// establish dials the lane, or if this rank is the lower one, asks the peer to dial on control connection c.
+func (m *Mesh) establish(l *lane, c *control) error {
 	if m.self > l.peer.Rank {
 		if !m.begin(func() { m.open(l) }) {
 			return m.Err()
 		}
 		return nil
 	}
-	m.mu.Lock()
-	c := m.controls[l.peer.Rank]
-	m.mu.Unlock()
 	h := header{kind: kindOpen, tag: transport.Tag{Seq: uint32(l.number)}}
 	if err := m.request(c, h); err != nil {
 		return m.lost(l.peer, err)

@@ -24,10 +24,13 @@ type Mesh struct {
 	host   string
 	peers  map[int]transport.Peer // excluding this rank
 
+	neighbors []int       // the peers that this rank connects to when it joins, in ascending order
+	tree      *sparseTree // nil if those are all peers
+
 	ctx    context.Context // used for dialing; canceled when the mesh closes
 	cancel context.CancelCauseFunc
 	done   chan struct{}  // closed when err is set
-	full   chan struct{}  // closed when all control connections are established
+	full   chan struct{}  // closed when the control connections to all neighbors are established
 	work   sync.WaitGroup // control readers and dialers; added to only while err is nil
 	ended  chan struct{}  // closed when shutdown is complete
 	stop   func() bool    // stops watching the context
@@ -41,9 +44,10 @@ type Mesh struct {
 
 	mu       sync.Mutex
 	err      error         // first cause
-	present  int           // number of peers that have joined
+	present  int           // number of neighbors that have joined
 	bonds    map[int]*bond // connections kept from the previous generation and not resumed yet, by peer
 	controls map[int]*control
+	pairings map[int]*pairing
 	lanes    map[laneKey]*lane
 	last     map[int]error // last dial error, by peer
 }
@@ -56,7 +60,8 @@ func newMesh(f *Fabric, gen uint64, self int, peers []transport.Peer) (*Mesh, er
 		peers:      make(map[int]transport.Peer, len(peers)),
 		handshakes: make(chan struct{}, maxHandshakes),
 		done:       make(chan struct{}), full: make(chan struct{}), ended: make(chan struct{}),
-		bonds: map[int]*bond{}, controls: map[int]*control{}, lanes: map[laneKey]*lane{}, last: map[int]error{},
+		bonds: map[int]*bond{}, controls: map[int]*control{}, pairings: map[int]*pairing{},
+		lanes: map[laneKey]*lane{}, last: map[int]error{},
 	}
 	found := false
 	for _, p := range peers {
@@ -69,6 +74,7 @@ func newMesh(f *Fabric, gen uint64, self int, peers []transport.Peer) (*Mesh, er
 	if !found || len(m.peers) != len(peers)-1 {
 		return nil, fmt.Errorf("generation %d: the list of %d peers must contain rank %d and no duplicate ranks", gen, len(peers), self)
 	}
+	m.chooseNeighbors(f.dense)
 	if len(m.peers) == 0 {
 		close(m.full)
 	}
@@ -82,7 +88,7 @@ func newMesh(f *Fabric, gen uint64, self int, peers []transport.Peer) (*Mesh, er
 	return m, nil
 }
 
-// join establishes the control connections to all peers. A rank resumes the connections kept from the previous
+// join establishes the control connections to all neighbors. A rank resumes the connections kept from the previous
 // generation, dials the remaining lower ranks, and waits for the higher ranks. It dials in descending order, so
 // that not all ranks connect to rank 0 at the same time.
 func (m *Mesh) join(ctx context.Context) error {
@@ -104,9 +110,9 @@ func (m *Mesh) join(ctx context.Context) error {
 		})
 	}
 	m.begin(func() {
-		for rank := m.self - 1; rank >= 0; rank-- {
-			p, ok := m.peers[rank]
-			if !ok || bonds[rank] != nil {
+		for _, rank := range slices.Backward(m.neighbors) {
+			p := m.peers[rank]
+			if rank > m.self || bonds[rank] != nil {
 				continue
 			}
 			if m.acquireHandshake(m.ctx) != nil {
@@ -115,12 +121,12 @@ func (m *Mesh) join(ctx context.Context) error {
 			m.begin(func() { m.dialControl(p) })
 		}
 	})
-	select {
-	case <-m.full:
-	case <-m.done:
-		return m.Err()
-	case <-ctx.Done():
-		return m.fail(m.missing(context.Cause(ctx)))
+	err := m.await(ctx, m.full)
+	if err == nil && m.tree != nil {
+		err = m.awaitAll(ctx)
+	}
+	if err != nil {
+		return err
 	}
 	stop := context.AfterFunc(ctx, func() { m.fail(context.Cause(ctx)) })
 	m.mu.Lock()
@@ -130,6 +136,18 @@ func (m *Mesh) join(ctx context.Context) error {
 		stop()
 	}
 	return m.err
+}
+
+// await blocks until a stage of joining is reached. It fails the mesh if ctx is done first.
+func (m *Mesh) await(ctx context.Context, reached <-chan struct{}) error {
+	select {
+	case <-reached:
+		return nil
+	case <-m.done:
+		return m.Err()
+	case <-ctx.Done():
+		return m.fail(m.missing(context.Cause(ctx)))
+	}
 }
 
 // dialControl opens the control connection to a lower rank. The caller must have called acquireHandshake.
@@ -163,7 +181,7 @@ func (m *Mesh) missing(cause error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	e := &transport.JoinError{Generation: m.gen, Err: cause}
-	for _, rank := range slices.Sorted(maps.Keys(m.peers)) {
+	for _, rank := range m.neighbors {
 		if m.controls[rank] != nil {
 			continue
 		}
@@ -184,7 +202,8 @@ func (m *Mesh) acceptInbound(g *inbound) error {
 	from, number := int(g.hello.from), int(g.hello.lane)
 	peer, ok := m.peers[from]
 	control := number == controlLane
-	if !ok || int(g.hello.to) != m.self || from < m.self || !control && number >= transport.MaxLanes {
+	mayDial := from > m.self || control && !m.isNeighbor(from)
+	if !ok || int(g.hello.to) != m.self || !mayDial || !control && number >= transport.MaxLanes {
 		g.script.answer(g.conn, statusRank, m.gen)
 		return fmt.Errorf("rank %d of generation %d asks rank %d for lane %d of rank %d", from, m.gen, m.self, number, g.hello.to)
 	}
@@ -202,6 +221,10 @@ func (m *Mesh) acceptInbound(g *inbound) error {
 	switch {
 	case err == errTaken:
 		answer(statusRank)
+	case err == errCrossed:
+		answer(statusCrossed)
+		g.conn.Close()
+		return nil // not a rejection worth reporting
 	case err == errEnded:
 		answer(statusStale)
 	}

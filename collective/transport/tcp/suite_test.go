@@ -1,6 +1,7 @@
 package tcp
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -20,6 +21,27 @@ func listen(t *testing.T, c Config) *Fabric {
 	}
 	t.Cleanup(func() { f.Close() })
 	return f
+}
+
+func TestSuiteOnASparseMesh(t *testing.T) {
+	for name, encrypt := range map[string]bool{"plain": false, "encrypted": true} {
+		t.Run(name, func(t *testing.T) {
+			transporttest.Run(t, func(t *testing.T, n int) []transport.Fabric {
+				if strings.HasSuffix(t.Name(), "/a_missing_rank_is_named") {
+					t.Skip("only its neighbors know which rank is missing; see TestNoRankOfASparseMeshStartsWithoutAllOthers")
+				}
+				var fabrics []transport.Fabric
+				for range n {
+					c := testConfig()
+					c.Encrypt = encrypt
+					f := listen(t, c)
+					f.dense = 1
+					fabrics = append(fabrics, f)
+				}
+				return fabrics
+			})
+		})
+	}
 }
 
 func TestSuite(t *testing.T) {

@@ -24,6 +24,7 @@ type starter interface {
 	signal(member string, s syscall.Signal)
 	isLocal(member string) bool // reports whether the member runs on this host
 	label(member string, rank int)
+	endWarm()        // ends the warm processes on all hosts
 	end(host string) // stops another host's agent
 	use(host, agent string)
 	dismiss(agent string)
@@ -228,6 +229,8 @@ func (e *engine) act(acts []job.Act, at time.Time) {
 			}
 		case job.Signal:
 			e.agent.signal(a.Member, a.Signal)
+		case job.EndWarm:
+			e.agent.endWarm()
 		case job.Label:
 			e.agent.label(a.Member, a.Rank)
 		case job.EndAgent:

@@ -36,6 +36,7 @@ func (s *stage) signal(member string, sig syscall.Signal) { s.signals(member, si
 func (s *stage) isLocal(string) bool                      { return true }
 func (s *stage) label(string, int)                        {}
 func (s *stage) use(string, string)                       {}
+func (s *stage) endWarm()                                 {}
 func (s *stage) endAll()                                  {}
 func (s *stage) dismiss(string)                           {}
 func (s *stage) end(string)                               {}

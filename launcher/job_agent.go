@@ -233,6 +233,7 @@ func (a JobAgent) serve(l agentConfig, rest io.Reader) error {
 	if err := h.news(control.AgentNews{Hello: &control.AgentHello{
 		PID: os.Getpid(), Addr: addr, Ports: free, Cores: cgroup.Processors(), Now: float64(now().UnixMicro()) / 1e6,
 		Host: l.Host, Slots: l.Slots, Machine: reachedAs(envlist.Lookup(a.Environ)), Access: l.Probe.Answer(),
+		RankPorts: ports.Block(addr, tfPorts),
 	}}); err != nil {
 		return err
 	}
@@ -309,6 +310,8 @@ func (h *hostAgent) executeOrders() error {
 				h.agent.Signal(o.Signal.Member, syscall.Signal(o.Signal.Signal))
 			case o.Label != nil:
 				h.agent.Label(o.Label.Member, o.Label.Rank)
+			case o.EndWarm:
+				h.agent.EndWarm()
 			case o.Pause:
 				h.client.LauncherPauses(true)
 				h.agent.Pause()
@@ -351,8 +354,8 @@ func (h *hostAgent) start(o control.StartOrder) {
 	pid := 0
 	spec, err := h.stager.Stage(o.Task)
 	if err == nil {
-		spec.Member, spec.Rank = o.Member, o.Rank
-		spec.Env = withFlights(envlist.Merge(envlist.Merge(h.environ, spec.Env), strings.Split(string(o.Env), "\x00")))
+		spec.Member, spec.Rank, spec.Warm = o.Member, o.Rank, o.Warm
+		spec.Env = withFlights(rankEnviron(envlist.Merge(h.environ, spec.Env), strings.Split(string(o.Env), "\x00")))
 		if spec.Dir == h.stager.WorkDir() {
 			h.files.Starting(h.ctx, o.Member)
 		}

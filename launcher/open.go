@@ -55,6 +55,7 @@ func (l *launch) open(e *engine, b *broker.Broker, folder string, role func() co
 	e.mu.Lock()
 	e.stalls, e.paces = job.NewStalls(l.Stall), job.NewPaces(l.EvictSlow)
 	e.store, e.command, e.order, e.joined = store, d.hub.Command, l.order, l.joined
+	l.tf.hosts = func() []string { return e.job.GangHosts() }
 	e.look = l.Reach.spare()
 	e.out, e.plain, e.eventLog = l.out, !l.out.Live(), d.server.EventLog
 	e.views = l.newViews(e, d)

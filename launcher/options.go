@@ -73,6 +73,7 @@ type Options struct {
 	JobID          string       // a scheduler's job ID, used as a prefix of the job's name
 	Transport      string       // transport between ranks on one host, one of Transports; "" means auto
 	Algorithm      string       // all-reduce algorithm, one of Algorithms; "" means auto
+	Backend        string       // torch.distributed backend of a Python script, one of Backends; "" if not given
 	Encrypt        bool         // encrypt TCP traffic between ranks
 	Deterministic  bool         // don't base any choice on measured communication costs
 	Device         string       // compute device, one of control.Devices; "" means auto
@@ -198,7 +199,7 @@ func (o *Options) check() error {
 		return refuse("--master-port %d: want a port up to 65535, or 0 for a free one", o.MasterPort)
 	case o.Spares < 0:
 		return refuse("--spares %d: want 0 or more", o.Spares)
-	case o.Spares > 0 && o.Gang:
+	case o.Spares > 0 && o.Gang && !o.warm():
 		return refuse("--spares and --gang: choose one: only a rank that calls worker.Run can replace another rank")
 	case o.MinNP < 0 || o.MaxNP < 0:
 		return refuse("--min-np %d, --max-np %d: want at least 1 rank", o.MinNP, o.MaxNP)
@@ -254,6 +255,8 @@ func (o *Options) check() error {
 		return refuse("--max-steps and --gang: choose one: gorun can't count the steps of a program that does not call worker.Run")
 	case o.Transport != "" && !slices.Contains(Transports(), o.Transport):
 		return refuse("--transport %s: want one of %s", o.Transport, strings.Join(Transports(), ", "))
+	case o.Backend != "" && !slices.Contains(Backends(), o.Backend):
+		return refuse("--backend %s: want one of %s", o.Backend, strings.Join(Backends(), ", "))
 	case !isDevice(o.Device):
 		return refuse("--device %s: want one of %s", o.Device, strings.Join(control.Devices(), ", "))
 	case control.CheckThreads(o.Threads) != nil:

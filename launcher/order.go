@@ -34,7 +34,7 @@ func (l *launch) order(a job.Start) (process.Spec, error) {
 	if ip := net.ParseIP(env.MasterAddr); ip != nil && ip.IsUnspecified() {
 		env.MasterAddr = DefaultBind // a wildcard address can't be dialed
 	}
-	own := slices.Concat(env.Environ(), l.network(), l.torchrunVariables(a, port))
+	own := slices.Concat(env.Environ(), l.network(), l.torchrunVariables(a, port), l.scriptVariables(a.Spare), l.tfConfig(a, port))
 	own = append(own,
 		"GORUN_PROFILE="+strconv.FormatBool(l.Profile),
 		"GORUN_DEVICE="+cmp.Or(l.Device, control.DeviceDefault),
@@ -42,7 +42,7 @@ func (l *launch) order(a job.Start) (process.Spec, error) {
 	if l.Threads > 0 {
 		own = append(own, control.ThreadsVariable+"="+strconv.Itoa(l.Threads))
 	}
-	o := process.Spec{Member: a.Member, Host: a.Place.Host, Rank: a.Slot}
+	o := process.Spec{Member: a.Member, Host: a.Place.Host, Rank: a.Slot, Warm: a.Warm}
 	if o.Host != l.host {
 		o.Env, o.Task = own, l.task
 		return o, nil
@@ -51,7 +51,7 @@ func (l *launch) order(a job.Start) (process.Spec, error) {
 	if a.Slot == 0 {
 		o.Stdin = l.Stdin
 	}
-	o.Env, o.Held = envlist.Merge(envlist.Merge(l.Environ, l.forwarded()), own), l.bin.Held.Instead(l.bin.Path)
+	o.Env, o.Held = rankEnviron(envlist.Merge(l.Environ, l.forwarded()), own), l.bin.Held.Instead(l.bin.Path)
 	return o, nil
 }
 

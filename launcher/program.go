@@ -59,6 +59,9 @@ func (l *launch) build(folder string, signals <-chan os.Signal) (build.Binary, e
 // IsPython reports whether program is a Python script or interpreter.
 func IsPython(program string) bool { return build.IsPython(program) }
 
+// warm reports whether the job restarts from warm processes if its ranks can only restart together.
+func (o *Options) warm() bool { return o.Spares > 0 && (o.Module || IsPython(o.Program)) }
+
 // ProgramDigest returns a digest that changes whenever the program does, or "" if the program can't be read. For Go
 // source, it covers all imported packages.
 func ProgramDigest(ctx context.Context, program string, args []string) string {

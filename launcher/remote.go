@@ -42,7 +42,7 @@ func (f *spawner) start(o process.Spec) (pid int, err error) {
 		return f.own.Start(o)
 	}
 	f.agents.Order(f.agent(o.Host), control.AgentOrder{Start: &control.StartOrder{
-		Member: o.Member, Rank: o.Rank, Task: o.Task, Env: []byte(strings.Join(o.Env, "\x00")),
+		Member: o.Member, Rank: o.Rank, Task: o.Task, Env: []byte(strings.Join(o.Env, "\x00")), Warm: o.Warm,
 	}})
 	return 0, nil // the agent reports the PID
 }
@@ -63,6 +63,16 @@ func (f *spawner) label(member string, rank int) {
 		return
 	}
 	f.own.Label(member, rank)
+}
+
+func (f *spawner) endWarm() {
+	for _, agent := range slices.Compact(slices.Sorted(maps.Values(f.at))) {
+		if agent == f.host {
+			f.own.EndWarm()
+		} else {
+			f.agents.Order(agent, control.AgentOrder{EndWarm: true})
+		}
+	}
 }
 
 func (f *spawner) end(host string) {

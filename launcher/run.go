@@ -75,6 +75,7 @@ type launch struct {
 	broker  string
 	brokers func(host string) string // returns a host's broker addresses; nil if there is only one broker
 	ports   map[int]int              // MASTER_PORT by gang attempt
+	tf      tfCluster
 	out     *journal.Output
 	uploads uploads.Set
 	sites   *sites
@@ -118,6 +119,9 @@ func (l *launch) run(signals <-chan os.Signal) (job.Verdict, error) {
 	if err != nil {
 		return job.Verdict{}, err
 	}
+	if err := l.checkBackend(); err != nil {
+		return job.Verdict{}, err
+	}
 	if !l.Own {
 		program, _ := l.typed()
 		l.code = l.bin.Version(program)
@@ -133,6 +137,9 @@ func (l *launch) run(signals <-chan os.Signal) (job.Verdict, error) {
 	}
 	if l.Guards.StopAfter > 0 && l.Checkpoint.Dir == "" {
 		l.out.Warn("--stop-after without --checkpoint: the job can't be resumed, and its training is lost")
+	}
+	if l.Backend == backendGorun && !l.Module && !IsPython(l.Program) {
+		l.out.Warn("--backend gorun has an effect only if " + l.Program + " starts a Python that has gorun's package")
 	}
 	l.uploads.Follow(uploads.Interval, l.out.Warn)
 	if l.Reach.Queue != nil {
@@ -440,9 +447,9 @@ func (l *launch) rules() job.Rules {
 		hostStall = l.Stall
 	}
 	return job.Rules{
-		Stall: l.Stall, HostStall: hostStall,
+		Stall: l.Stall, HostStall: hostStall, MoreRestarts: !l.RestartsSet && l.Restarts == DefaultRestarts,
 		Stacks: stacks, Job: l.job, Host: l.host, NP: l.NP, Spares: l.Spares, Oversubscribe: l.Oversubscribe, Restarts: l.Restarts, GangRestarts: l.RestartsSet,
-		MemoryAdvice: l.MemoryAdvice, Gang: l.Gang, Source: l.bin.Source, StartTimeout: l.StartTimeout, Grace: l.Grace,
+		MemoryAdvice: l.MemoryAdvice, Gang: l.Gang, Warm: l.warm(), Source: l.bin.Source, StartTimeout: l.StartTimeout, Grace: l.Grace,
 		Checkpoint: l.Checkpoint.Dir != "", MinNP: least, MaxNP: most, ElasticTimeout: l.ElasticTimeout, EvictSlow: l.EvictSlow,
 		Joins: l.host == coordinatorsName || l.Reach.Look != nil,
 		Sites: l.sites.names, Capacity: capacity, Placed: l.sites.placed,

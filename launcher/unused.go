@@ -35,7 +35,7 @@ func (o *Options) unused(stepped bool) string {
 		{o.Guards.StopAfter > 0, "--stop-after", "count"},
 		{o.Guards.MaxSteps > 0 && !stepped, "--max-steps", "count"},
 		{o.Metrics != "" && !stepped, "--metrics", "measure"},
-		{o.Spares > 0, "--spares", "replace"},
+		{o.Spares > 0 && !o.warm(), "--spares", "replace"},
 		{o.Encrypt, "--encrypt", "encrypt"},
 	} {
 		if f.given {
@@ -47,7 +47,7 @@ func (o *Options) unused(stepped bool) string {
 	}
 	line := strings.Join(flags, ", ") + ": no rank called worker.Run, so the program must do this itself"
 	if strings.HasSuffix(o.Program, ".py") {
-		line += ", or train inside elastic.run of gorun's Python package"
+		line += ", or train with Trainer, Lightning, or gorun.recovery or elastic.run of gorun's Python package"
 	}
 	if o.Encrypt {
 		line += `; torch's backend "gorun" does encrypt`

@@ -41,5 +41,6 @@ class Binaries(BuildHookInterface):  # type: ignore[misc]
             raise SystemExit("gorun's library is not built: run `make wheel` and install the wheel from dist/")
         if version != "editable":
             build_data["force_include"][str(library)] = "gorun/libgorun.so"
+        build_data["force_include_editable" if version == "editable" else "force_include"][str(root / "gorun.pth")] = "gorun.pth"
         build_data["pure_python"] = False
         build_data["tag"] = "py3-none-" + os.environ.get("WHEEL_PLATFORM", sysconfig.get_platform().replace("-", "_").replace(".", "_"))

@@ -39,6 +39,7 @@ type emergency struct {
 	since    time.Time    // when that failure occurred
 	covered  atomic.Int64 // the last step for which no further save needs to be attempted
 	writing  atomic.Bool  // the ranks are writing a blocking checkpoint
+	empty    atomic.Bool  // this rank replaces one with private state, and has not completed a step
 	running  sync.Mutex   // held during Run
 }
 
@@ -141,7 +142,7 @@ func (p *process) interruptForStop(ctx context.Context, over <-chan struct{}, in
 	case <-over:
 		return
 	}
-	if step := p.at.Load(); step != p.emergency.covered.Load() {
+	if step := p.at.Load(); step != p.emergency.covered.Load() && !p.emergency.empty.Load() {
 		p.announceSave(ctx, int(step))
 	}
 	look := time.NewTicker(p.grace / 2)

@@ -71,6 +71,7 @@ func fromEnvironment(ctx context.Context, otherwise func(context.Context) (*proc
 		p.self.Gang, p.saves, p.emergency.possible = true, control.Checkpointing{}, false
 		p.guards.OnNaN, p.scale = control.OnNaNStop, false
 	}
+	p.self.KeepRanks = os.Getenv(control.KeepRanksVariable) == "true"
 	if err := p.checkGuards(); err != nil {
 		return nil, errors.Join(err, p.fabric.Close(), p.job.Close())
 	}

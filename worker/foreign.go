@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
+	"slices"
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
@@ -54,22 +56,25 @@ func (s *Session) FixRanks(fixed bool) error {
 	return nil
 }
 
-// SaveHeld writes rank 0's latest snapshot of a [Foreign] state as a checkpoint, if checkpoints are enabled. It is
-// collective, and returns when the checkpoint is durable.
+// SaveHeld writes rank 0's latest snapshot of a [Foreign] state as a checkpoint, if checkpoints are enabled. If the
+// ranks have private state, it writes the newest step of which they hold all parts. It is collective, and returns
+// when the checkpoint is durable.
 func (s *Session) SaveHeld() error {
 	if s.err != nil || s.p.saves.Dir == "" {
 		return s.err
 	}
-	held := []int64{-1}
-	if steps, ok := s.st.Foreign.Held(); ok {
-		held[0] = int64(steps)
+	step, _, err := s.assignHeld()
+	if errors.As(err, new(unsaved)) && s.rank == 0 {
+		s.p.notSaved(s.meta(s.st.after.epoch), err, false, "")
 	}
-	err := s.comm.Broadcast(kernels.Of(held), 0)
-	if err == nil && held[0] >= 0 {
+	if err == nil && step >= 0 {
 		done := s.st.step
-		s.st.step = int(held[0])
+		s.st.step = step
 		err = s.saveLast(s.st.after.epoch)
 		s.st.step = done
+	}
+	if own, _ := s.st.Foreign.Held(); s.p.self.KeepRanks && (err == nil || errors.As(err, new(unsaved))) {
+		s.p.emergency.covered.Store(int64(s.p.phases.steps() + own)) // a rank that is ahead must not ask for another attempt
 	}
 	if err != nil {
 		return s.fail(err)
@@ -116,30 +121,108 @@ func (s *Session) checkHeld() error {
 }
 
 // prepareSave makes the state ready to be written to a checkpoint, for example by downloading it from the GPU. It
-// is collective. If another framework trains the state (see Foreign), only rank 0 writes it, because parts such as
-// batch norm statistics may differ between ranks.
-func (s *Session) prepareSave() (err error) {
+// is collective. If another framework trains the state (see Foreign), assignHeld decides which rank writes what.
+func (s *Session) prepareSave() error {
 	if len(s.st.kept) > 0 { // the sizes may have changed
 		return s.beginSaving()
 	}
 	if s.st.Foreign == nil {
 		return s.st.placement.Download()
 	}
-	var tensors []Tensor
-	if s.rank == 0 {
-		if tensors, err = s.st.Foreign.Tensors(); err != nil {
-			return err
-		}
+	_, tensors, err := s.assignHeld()
+	if err != nil {
+		return err
 	}
 	bytes := []int64{0}
 	for _, t := range tensors {
 		bytes[0] += int64(len(t.Data.Bytes))
 	}
-	if err := s.comm.Broadcast(kernels.Of(bytes), 0); err != nil {
+	if err := s.comm.AllReduce(kernels.Of(bytes), kernels.Max); err != nil {
 		return err
 	}
 	s.saving.shard, err = checkpoint.Cut(nil, checkpoint.Own{Tensors: stored(tensors), Most: bytes[0]}, s.rank, s.size)
 	return err
+}
+
+// assignHeld returns the step of a Foreign state's next checkpoint, or -1 if there is no snapshot, and the tensors
+// that this rank writes. Unless the ranks have private state, rank 0 writes everything, because parts such as batch
+// norm statistics may differ between ranks. It is collective.
+func (s *Session) assignHeld() (step int, tensors []Tensor, err error) {
+	held := []int64{-1}
+	if steps, ok := s.st.Foreign.Held(); ok && (s.rank == 0 || s.p.self.KeepRanks) {
+		held[0] = int64(steps)
+		if tensors, err = s.st.Foreign.Tensors(); err != nil {
+			return 0, nil, err
+		}
+	}
+	if state, ok := s.st.Foreign.(private); ok && s.p.self.KeepRanks {
+		return s.assignPrivate(held[0], tensors, state)
+	}
+	err = s.comm.Broadcast(kernels.Of(held), 0)
+	return int(held[0]), tensors, err
+}
+
+// private is a Foreign state of which each rank owns a part. A rank's snapshot has the replicated tensors, its own
+// part, and copies of some other ranks' parts, all of the same step.
+type private interface {
+	// Owner returns the rank that owns the tensor with index i in the last result of Tensors, or -1 if the tensor
+	// is replicated.
+	Owner(i int) int
+}
+
+// assignPrivate is assignHeld for a private state. held is the step of this rank's snapshot, or -1, and tensors is
+// that snapshot. It chooses the newest step of which the ranks hold every part. If there is none, it returns an
+// unsaved error on all ranks.
+//
+// The ranks bid for each part that they hold, and the highest bidder writes it. The owner bids highest, and
+// otherwise the lowest rank. Part 0 is the replicated tensors, and part r+1 is what rank r owns.
+func (s *Session) assignPrivate(held int64, tensors []Tensor, state private) (step int, written []Tensor, err error) {
+	var parts int64 // 0 if this rank has only replicated tensors
+	for i, t := range tensors {
+		switch owner := state.Owner(i); {
+		case owner < -1 || owner >= s.p.owners:
+			return 0, nil, fmt.Errorf("tensor %s of a snapshot is owned by rank %d, but the job has %d ranks", t.Name, owner, s.p.owners)
+		case owner >= 0:
+			parts = int64(s.p.owners)
+		}
+	}
+	s.Waiting(true)
+	defer s.Waiting(false)
+	var incomplete error
+	for tried := int64(math.MaxInt64); ; {
+		if held >= tried {
+			held = -1
+		}
+		newest := []int64{held, parts}
+		if err := s.comm.AllReduce(kernels.Of(newest), kernels.Max); err != nil || newest[0] < 0 {
+			return -1, nil, cmp.Or(err, incomplete)
+		}
+		tried = newest[0]
+		bids := make([]int64, 1+newest[1])
+		if held == tried {
+			bids[0] = int64(s.size - s.rank)
+			for i := range tensors {
+				owner := state.Owner(i)
+				if bids[owner+1] = int64(s.size - s.rank); owner == s.p.owner {
+					bids[owner+1] += int64(s.size)
+				}
+			}
+		}
+		best := slices.Clone(bids)
+		if err := s.comm.AllReduce(kernels.Of(best), kernels.Max); err != nil {
+			return 0, nil, err
+		}
+		if part := slices.Index(best, 0); part >= 0 {
+			incomplete = cmp.Or(incomplete, error(unsaved{0, fmt.Errorf("no rank holds the private state of rank %d at step %d", part-1, tried)}))
+			continue
+		}
+		for i, t := range tensors {
+			if part := state.Owner(i) + 1; bids[part] == best[part] {
+				written = append(written, t)
+			}
+		}
+		return int(tried), written, nil
+	}
 }
 
 // loaded converts checkpoint tensors to worker Tensors that share their memory. The function stored converts in the

@@ -27,6 +27,9 @@ func (p *process) generation(ctx context.Context, gen rendezvous.Generation, ran
 ) (rendezvous.Generation, error) {
 	p.rank.Store(int64(rank))
 	p.gen.Store(gen.ID)
+	if !gen.Emergency {
+		p.owner, p.owners = rank, len(gen.Members)
+	}
 	p.recorder.Enter(control.FlightHead{
 		Job: p.name, Rank: rank, Size: len(gen.Members), Generation: gen.ID, Member: p.self.ID, Host: p.self.Host, PID: p.self.PID,
 	}, &p.doing)

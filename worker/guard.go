@@ -82,11 +82,31 @@ func (s *Session) restoreCheckpoint(e *NonFiniteError) error {
 	}
 	k.returns++
 	k.bad = e.Step
+	to, err := s.dropState()
+	switch {
+	case err != nil:
+		return err
+	case to == noCheckpoint:
+		e.Tried = "there is no checkpoint to restore (use --checkpoint-every)"
+		return e
+	case to == unusableCheckpoint:
+		e.Tried = "no checkpoint can be restored (see the warning)"
+		return e
+	}
+	return restartError{fmt.Sprintf("%s on rank %d is not finite at step %d: all ranks roll back to the checkpoint of step %d (%d of %d times)",
+		e.What, e.Rank, e.Step, to, k.returns, maxRollbacks)}
+}
+
+// Results of dropState that are not steps.
+const noCheckpoint, unusableCheckpoint = -1, -2
+
+// dropState marks this rank's state as invalid, and returns the step of the checkpoint that the next generation
+// will start from. It is collective.
+func (s *Session) dropState() (int64, error) {
 	// A checkpoint that all ranks have written can still be published.
 	if err := s.publishNow(); err != nil {
-		return err
+		return 0, err
 	}
-	const none, unusable = -1, -2
 	to := []int64{math.MinInt64}
 	if s.rank == 0 {
 		s.p.doing.Set(steptime.Saves)
@@ -94,9 +114,9 @@ func (s *Session) restoreCheckpoint(e *NonFiniteError) error {
 		to[0] = int64(step)
 		switch {
 		case errors.Is(err, checkpoint.ErrNone):
-			to[0] = none
+			to[0] = noCheckpoint
 		case err != nil:
-			to[0] = unusable
+			to[0] = unusableCheckpoint
 			s.Log("warning: %v", err)
 		}
 	}
@@ -106,18 +126,7 @@ func (s *Session) restoreCheckpoint(e *NonFiniteError) error {
 	s.p.doing.Set(steptime.Waits)
 	err := s.comm.AllReduce(kernels.Of(to), kernels.Max)
 	s.p.doing.Set(steptime.Works)
-	switch {
-	case err != nil:
-		return err
-	case to[0] == none:
-		e.Tried = "there is no checkpoint to restore (use --checkpoint-every)"
-		return e
-	case to[0] < none:
-		e.Tried = "no checkpoint can be restored (see the warning)"
-		return e
-	}
-	return restartError{fmt.Sprintf("%s on rank %d is not finite at step %d: all ranks roll back to the checkpoint of step %d (%d of %d times)",
-		e.What, e.Rank, e.Step, to[0], k.returns, maxRollbacks)}
+	return to[0], err
 }
 
 // newestSaved returns the step of the latest valid checkpoint, including one that is still being published.

@@ -78,6 +78,7 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 		return s.fail(err)
 	}
 	s.st.step++
+	s.p.emergency.empty.Store(false)
 	s.reducedElsewhere = o.ReducedBytes
 	s.st.after.epoch = max(o.Epoch-1, 0)
 	s.p.at.Store(int64(s.jobStep()))

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"io"
+	"os"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -70,6 +72,10 @@ type process struct {
 	gen      atomic.Uint64
 	saved    atomic.Pointer[control.Saved]
 
+	// owner is this process's rank, and owners the number of ranks, in its last generation that was not an emergency
+	// generation. They identify the parts of a private state.
+	owner, owners int
+
 	emergency emergency
 	phases    phases
 	next      rendezvous.Generation           // the newest known generation that this process has not joined
@@ -110,6 +116,9 @@ func (p *process) start() *process {
 				if c.Stacks {
 					p.warnFlight(flight.WriteStacks(p.flight, int(p.rank.Load())))
 				}
+				if c.Trace == p.self.ID && p.self.KeepRanks {
+					trace()
+				}
 			case <-p.ended:
 				return
 			}
@@ -122,6 +131,13 @@ func (p *process) start() *process {
 		p.warnFlight(c.ServeFlight(func() *control.Flight { return p.recorder.Recent(int(p.at.Load())) }))
 	}
 	return p
+}
+
+// trace makes the Python script in this process print its stack. Linux delivers the signal to the main thread.
+func trace() {
+	if self, err := os.FindProcess(os.Getpid()); err == nil && runtime.GOOS == "linux" {
+		_ = self.Signal(control.TraceSignal) // the launcher's warning still names the rank
+	}
 }
 
 // stop ends training after the current step, and interrupts any waiting.
@@ -146,6 +162,7 @@ func (p *process) fail(ctx context.Context, err error) (status int) {
 	f := control.Failure{
 		Member: p.self.ID, Rank: int(p.rank.Load()), Generation: p.gen.Load(),
 		Kind: kind, Detail: detail, Step: int(p.at.Load()), Status: status, Blame: culprit(err),
+		Final: errors.As(err, new(control.Raised)),
 	}
 	if e, ok := errors.AsType[paused](err); ok {
 		f.Detail, f.Values, f.Setup = e.Error(), e.values, e.setup

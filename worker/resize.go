@@ -78,8 +78,9 @@ func (s *Session) successors() (staying []int, size int, err error) {
 	}
 	stays := make([]int32, s.size+1) // the last element is the size
 	if int(knows[0]) == s.rank {
+		next := s.next.Ranks()
 		for r, m := range s.gen.Members {
-			if _, ok := s.next.Rank(m.ID); ok {
+			if _, ok := next[m.ID]; ok {
 				stays[r] = 1
 			}
 		}

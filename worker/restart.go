@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/internal/mesh"
 )
@@ -13,15 +14,14 @@ import (
 // already overwritten them. The process that replaces it has fresh initial values, and broadcasts those instead.
 var errTorn = errors.New("the job's state was lost with the ranks that had it, and there is no checkpoint")
 
-// lostRole is the error for a model-parallel job without checkpoints that has lost every copy of a part of the model.
+// lostRole is the error for a job without checkpoints that has lost every copy of a part of its state.
 type lostRole struct {
-	what string
-	step int
+	lost   string // a clause that says what was lost
+	remedy string
 }
 
 func (e lostRole) Error() string {
-	return fmt.Sprintf("%s was lost after step %d with all ranks that held it, and there is no checkpoint: "+
-		"start with --checkpoint DIR, with ranks for a second replica, or with State.SecondCopy", e.what, e.step)
+	return e.lost + ", and there is no checkpoint: " + e.remedy
 }
 
 func (e lostRole) Unwrap() error { return checkpoint.ErrNone }
@@ -37,7 +37,10 @@ func (s *Session) restart(ranks *census, lost []mesh.Key) error {
 	}
 	if ranks.ready() && ranks.step() > 0 {
 		if st.coordinates() > 1 && s.p.saves.Dir == "" {
-			return lostRole{st.describeShard(lost[0]), ranks.step()}
+			return lostRole{
+				fmt.Sprintf("%s was lost after step %d with all ranks that held it", st.describeShard(lost[0]), ranks.step()),
+				"start with --checkpoint DIR, with ranks for a second replica, or with State.SecondCopy",
+			}
 		}
 		s.Log("warning: %s was lost with all ranks that held it: all ranks roll back from step %d to the latest checkpoint, "+
 			"or to the beginning if there is none", st.describeShard(lost[0]), ranks.step())
@@ -65,6 +68,25 @@ func (s *Session) restart(ranks *census, lost []mesh.Key) error {
 		return nil
 	}
 	return st.store.Create(mesh.ReplicaKey(0))
+}
+
+// rollBackLost returns the error that makes all ranks resume from the latest checkpoint, after a Foreign state has
+// lost a rank's private part. If there is no checkpoint, the error ends the job, because the survivors no longer
+// have their initial values. It is collective.
+func (s *Session) rollBackLost(what control.StateLost) error {
+	if s.p.saves.Dir == "" {
+		return lostRole{string(what), "start with --checkpoint DIR"}
+	}
+	to, err := s.dropState()
+	switch {
+	case err != nil:
+		return err
+	case to == noCheckpoint:
+		return lostRole{string(what), "save sooner with --checkpoint-every"}
+	case to == unusableCheckpoint:
+		return lostRole{string(what), "none could be read (see the warning)"}
+	}
+	return restartError{fmt.Sprintf("%s: the job resumes from its checkpoint of step %d", what, to)}
 }
 
 // restartSharded initializes a sharded training state from a checkpoint or from the initial values. No rank needs

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/collective/transport"
@@ -105,6 +104,7 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	}
 	s.setWholeHook(false)
 	s.st.rollBack()
+	s.p.emergency.empty.Store(s.p.self.KeepRanks && !s.st.ready)
 	if s.gen.Emergency {
 		return s.saveEmergency()
 	}
@@ -150,6 +150,9 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	s.release()
 	if s.err != nil {
 		err = s.err // train's own error may hide the cause
+	}
+	if what, ok := errors.AsType[control.StateLost](err); ok {
+		return s.fail(s.rollBackLost(what))
 	}
 	if err = cmp.Or(err, s.checkHeld()); err != nil {
 		return s.fail(err)
@@ -222,15 +225,12 @@ func (s *Session) over() bool {
 
 // world returns the placement of a generation's ranks on hosts. Hosts are numbered in order of their first rank.
 func world(gen rendezvous.Generation) topology.World {
-	var w topology.World
-	var hosts []string
-	for _, m := range gen.Members {
-		h := slices.Index(hosts, m.Host)
-		if h < 0 {
-			h = len(hosts)
-			hosts = append(hosts, m.Host)
+	w, hosts := topology.World{Hosts: make([]int, len(gen.Members))}, map[string]int{}
+	for r, m := range gen.Members {
+		if _, met := hosts[m.Host]; !met {
+			hosts[m.Host] = len(hosts)
 		}
-		w.Hosts = append(w.Hosts, h)
+		w.Hosts[r] = hosts[m.Host]
 	}
 	return w
 }

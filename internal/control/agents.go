@@ -23,6 +23,8 @@ type AgentOrder struct {
 	Past   []Event      `json:"past,omitempty"`   // with End: the job's events, for later queries on that host
 	Pause  bool         `json:"pause,omitempty"`  // suspend all rank processes; the launcher is about to suspend too
 	Resume bool         `json:"resume,omitempty"` // resume the suspended processes
+	// EndWarm ends the agent's warm processes (see StartOrder.Warm).
+	EndWarm bool `json:"end_warm,omitempty"`
 	// Received confirms that the launcher has all files that the agent sent, so the agent may delete them.
 	Received bool `json:"received,omitempty"`
 	// Keep tells the host to run a coordinator replica for the job. The launcher defines the payload.
@@ -35,6 +37,8 @@ type StartOrder struct {
 	Rank   int    `json:"rank"` // rank used to label the process's output
 	Task   string `json:"task"` // digest of the Task, which agents fetch
 	Env    []byte `json:"env"`  // per-rank environment variables, NUL-separated, added to the task's
+	// Warm asks for a warm process, which has imported the script's libraries, for the next start of this rank.
+	Warm bool `json:"warm,omitempty"`
 }
 
 // A SignalOrder tells an agent to send a signal to a worker's process group.
@@ -54,6 +58,7 @@ type AgentNews struct {
 	Host       string           `json:"host"`
 	Hello      *AgentHello      `json:"hello,omitempty"`
 	Started    *AgentStarted    `json:"started,omitempty"`
+	Launched   *AgentLaunched   `json:"launched,omitempty"`
 	NotStarted *AgentNotStarted `json:"not_started,omitempty"`
 	Exited     *AgentExited     `json:"exited,omitempty"`
 	Drained    *AgentDrained    `json:"drained,omitempty"`
@@ -89,6 +94,8 @@ type AgentHello struct {
 	// Access is set if the agent was asked to inspect the checkpoint directory and runs as a different user than
 	// the launcher.
 	Access FolderAccess `json:"access,omitzero"`
+	// RankPorts is the first of a range of recently free ports, for programs in which every rank listens.
+	RankPorts int `json:"rank_ports,omitempty"`
 }
 
 // FolderAccess reports what access a host's agent has to the job's checkpoint directory, when the agent runs as a
@@ -106,6 +113,12 @@ type FolderAccess struct {
 type AgentStarted struct {
 	Member string `json:"member"`
 	PID    int    `json:"pid"`
+}
+
+// AgentLaunched reports whether a rank that was started with StartOrder.Warm took over a warm process.
+type AgentLaunched struct {
+	Member string `json:"member"`
+	Warm   bool   `json:"warm,omitempty"`
 }
 
 // AgentNotStarted reports why an agent could not start a worker process.

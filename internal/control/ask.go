@@ -66,7 +66,10 @@ func (c *Client) request(ctx context.Context, subject string, body []byte, withi
 		if err != nil {
 			return reply{}, err
 		}
-		r, err := decode[reply](data)
+		var r reply
+		if data, err = decompress(data); err == nil {
+			r, err = decode[reply](data)
+		}
 		if err != nil {
 			return reply{}, fmt.Errorf("control: response from the launcher: %w", err)
 		}

@@ -50,6 +50,7 @@ type Client struct {
 	paused    atomic.Bool // the launcher has announced that it is suspended
 	pauseSeen atomic.Bool // a broker was found paused since keepLease last checked
 	lease     lease
+	known     knownGeneration
 }
 
 // Dial connects to the control plane that e specifies, and authenticates with the job's secret. Because the broker
@@ -221,17 +222,13 @@ func (c *Client) Register(ctx context.Context, m rendezvous.Member) error {
 // Watch blocks until the job has a generation whose ID is greater than the given one, and returns the newest. It
 // retries across reconnects until ctx is done or the launcher is gone (ErrLost).
 func (c *Client) Watch(ctx context.Context, after uint64) (rendezvous.Generation, error) {
-	body, err := encode(watchRequest{After: after})
-	if err != nil {
-		return rendezvous.Generation{}, err
-	}
 	for {
-		r, err := c.request(ctx, subjectWatch, body, pollFor+responseTimeout)
+		g, err := c.generation(ctx, subjectWatch, after, pollFor+responseTimeout)
 		if err != nil {
 			return rendezvous.Generation{}, fmt.Errorf("waiting for the generation after %d: %w", after, err)
 		}
-		if r.Generation != nil && r.Generation.ID > after {
-			return *r.Generation, nil
+		if g.ID > after {
+			return g, nil
 		}
 	}
 }
@@ -239,14 +236,14 @@ func (c *Client) Watch(ctx context.Context, after uint64) (rendezvous.Generation
 // Current returns the job's current generation, as confirmed by the leader of the coordinator replicas. Watch gives
 // no such guarantee, because a replica that is partitioned from the leader may answer it.
 func (c *Client) Current(ctx context.Context) (rendezvous.Generation, error) {
-	r, err := c.request(ctx, subjectCurrent, nil, responseTimeout)
-	if err == nil && r.Generation == nil {
+	g, err := c.generation(ctx, subjectCurrent, 0, responseTimeout)
+	if err == nil && g.ID == 0 {
 		err = errors.New("control: the launcher returned no generation")
 	}
 	if err != nil {
 		return rendezvous.Generation{}, fmt.Errorf("requesting the job's generation: %w", err)
 	}
-	return *r.Generation, nil
+	return g, nil
 }
 
 // Commit makes next the job's current generation, provided that the current one is still prev. Commit and Watch

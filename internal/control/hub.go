@@ -17,7 +17,7 @@ import (
 
 const (
 	pollFor     = 10 * time.Second // how long the hub holds a long poll before it sends an empty response
-	maxWatchers = 1 << 14          // maximum pending watches
+	maxWatchers = 1 << 16          // maximum pending watches
 	maxSenders  = 1 << 16          // maximum senders whose last sequence number is remembered
 )
 
@@ -63,6 +63,8 @@ type Hub struct {
 	seqs    lastSeqs          // used only by the subjectUp loop
 	reports map[string]uint64 // number of each sender's next report; used only by the subjectUp loop
 	long    longAnswers
+
+	generations generationReplies
 
 	mu   sync.Mutex
 	subs []*nats.Subscription
@@ -211,11 +213,18 @@ func (h *Hub) current(m *nats.Msg) {
 		defer cancel()
 		g, err = h.store.Watch(ctx, 0) // doesn't block: clients ask only after the first generation
 	}
-	r := replyError(err)
-	if err == nil {
-		r.Generation = &g
+	if err != nil {
+		h.answer(m, replyError(err))
+		return
 	}
-	h.answer(m, r)
+	q, _ := decode[watchRequest](m.Data) // clients of 0.2.0 and earlier send nothing
+	h.answerGeneration(m, q, g)
+}
+
+// answerGeneration responds to request m, whose content is q, with generation g.
+func (h *Hub) answerGeneration(m *nats.Msg, q watchRequest, g rendezvous.Generation) {
+	data, err := h.generations.encode(q, g)
+	h.send(m, data, err)
 }
 
 // lastSeqs deduplicates retried messages. It maps each sender to the sequence number of its last handled message.
@@ -307,7 +316,7 @@ func (h *Hub) watch(m *nats.Msg) {
 		g, err := h.store.Watch(ctx, q.After)
 		switch {
 		case err == nil:
-			h.answer(m, reply{Generation: &g})
+			h.answerGeneration(m, q, g)
 		case h.ctx.Err() != nil && h.role() != Leads:
 			// Another hub also holds this request and will respond.
 		case h.ctx.Err() != nil:
@@ -415,11 +424,15 @@ func (h *Hub) ServeBegun(missing func() []string) error {
 func (h *Hub) answer(m *nats.Msg, r reply) { h.respond(m, r) }
 
 func (h *Hub) respond(m *nats.Msg, v any) {
-	if m.Reply == "" {
-		return
-	}
 	data, err := encodeWithin(v, maxAnswer)
+	h.send(m, data, err)
+}
+
+// send responds to m with data, or with err if that is not nil.
+func (h *Hub) send(m *nats.Msg, data []byte, err error) {
 	switch {
+	case m.Reply == "":
+		return
 	case err != nil:
 		data, _ = json.Marshal(reply{Code: codeBad, Error: err.Error()})
 	case len(data) > MaxMessage:

@@ -57,6 +57,8 @@ type Failure struct {
 	Status     int    `json:"status"`              // exit status that the rank will use
 	Saved      string `json:"saved,omitempty"`     // newest checkpoint, if any
 	SavedRun   string `json:"saved_run,omitempty"` // as Saved.Run
+	// Final means that the job must end, because a restarted rank would fail the same way.
+	Final bool `json:"final,omitempty"`
 	// Blame is the rank whose failure is making all ranks exit. If it is nil, the sender is at fault.
 	Blame *int `json:"blame,omitempty"`
 	// Values holds the program's custom metrics if the job is stopping early, for example because of --stop-after.
@@ -165,5 +167,6 @@ type Command struct {
 	Stop       bool   `json:"stop"`
 	Checkpoint bool   `json:"checkpoint"`
 	Stacks     bool   `json:"stacks,omitempty"` // dump stack traces immediately
+	Trace      string `json:"trace,omitempty"`  // ID of the only member that prints its Python stack, immediately
 	Why        string `json:"why"`
 }

@@ -100,7 +100,8 @@ type envelope struct {
 type reply struct {
 	Code       code                   `json:"code,omitempty"`
 	Error      string                 `json:"error,omitempty"`
-	Generation *rendezvous.Generation `json:"generation,omitempty"` // nil if there is no newer generation yet
+	Generation *rendezvous.Generation `json:"generation,omitempty"` // the response to a watchRequest without Has
+	Delta      *rendezvous.Delta      `json:"delta,omitempty"`      // the response to one with Has
 }
 
 // code classifies an error so that the client can branch on it.
@@ -143,6 +144,8 @@ func replyError(err error) reply {
 
 type watchRequest struct {
 	After uint64 `json:"after"`
+	// Has is the ID of the generation that the client has, or 0. Clients of 0.2.0 and earlier omit it.
+	Has *uint64 `json:"has,omitempty"`
 }
 
 type commitRequest struct {

@@ -68,14 +68,27 @@ func Promised(environ []string, read func(path string) ([]byte, error)) (Promise
 	return Promise{}, false
 }
 
-// variablesOf converts NAME=VALUE pairs to a map.
+// variablesOf converts NAME=VALUE pairs to a map. It omits a TF_CONFIG that gorun set.
 func variablesOf(environ []string) map[string]string {
 	env := make(map[string]string, len(environ))
 	for _, kv := range environ {
 		name, value, _ := strings.Cut(kv, "=")
 		env[name] = value
 	}
+	if IsOwnTFConfig(env["TF_CONFIG"]) {
+		delete(env, "TF_CONFIG")
+	}
 	return env
+}
+
+// OwnTFKey is the key that marks a TF_CONFIG as set by gorun. TensorFlow ignores keys that it doesn't know.
+const OwnTFKey = "set_by_gorun"
+
+// IsOwnTFConfig reports whether gorun wrote this value of TF_CONFIG. Such a value lists the ranks of a job, and not
+// the nodes of a platform.
+func IsOwnTFConfig(text string) bool {
+	var keys map[string]json.RawMessage
+	return json.Unmarshal([]byte(text), &keys) == nil && keys[OwnTFKey] != nil
 }
 
 // maxCount parses N, or MAX from torchrun's MIN:MAX. It returns 0 for any other input.

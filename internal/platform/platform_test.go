@@ -42,6 +42,7 @@ func TestPromised(t *testing.T) {
 		"PET_NNODES=1 PET_NODE_RANK=0 PET_NPROC_PER_NODE=4 PET_MASTER_ADDR=t-node-0-0.t",
 		"PET_NNODES=1:1", "PET_NNODES=", "PET_NNODES=auto",
 		`TF_CONFIG={"cluster":{"worker":["a:1"],"evaluator":["b:1"]}}`, "TF_CONFIG={}", "TF_CONFIG={", `TF_CONFIG={"cluster":[]}`,
+		`TF_CONFIG={"cluster":{"worker":["a:1","a:2"]},"set_by_gorun":true}`,
 		`CLUSTER_SPEC={"cluster":{"workerpool0":["a:2222"]},"environment":"cloud"}`,
 		`SM_HOSTS=["algo-1"]`, "SM_HOSTS=algo-1",
 		"AZ_BATCH_HOST_LIST=10.0.0.4", "AZ_BATCH_NODE_LIST=10.0.0.4;", "AZUREML_NODE_COUNT=1", "AZ_BATCH_MASTER_NODE=10.0.0.4:6000 AZ_BATCH_NODE_LIST=10.0.0.4", "AZ_BATCH_MASTER_NODE=10.0.0.4:6000 AZUREML_NODE_COUNT=1", "LWS_GROUP_SIZE=1", "TPU_WORKER_HOSTNAMES=localhost", "AWS_BATCH_JOB_NUM_NODES=1",

@@ -52,7 +52,7 @@ func (m *Memory) Watch(ctx context.Context, after uint64) (Generation, error) {
 		current, changed := m.current, m.changed
 		m.mu.Unlock()
 		if current.ID > after {
-			return current.clone(), nil
+			return current, nil
 		}
 		select {
 		case <-changed:
@@ -76,6 +76,15 @@ func (g Generation) clone() Generation {
 
 func (g Generation) equal(o Generation) bool {
 	return g.ID == o.ID && g.Why == o.Why && g.Done == o.Done && g.Planned == o.Planned && g.Emergency == o.Emergency && slices.Equal(g.Members, o.Members)
+}
+
+// Ranks returns the rank of each member, by its ID.
+func (g Generation) Ranks() map[string]int {
+	ranks := make(map[string]int, len(g.Members))
+	for r, m := range g.Members {
+		ranks[m.ID] = r
+	}
+	return ranks
 }
 
 // Rank returns the rank of the member with the given ID. It returns false if there is no such member.

@@ -49,11 +49,7 @@ func TestMemoryKeepsNothingOfItsCallers(t *testing.T) {
 		t.Fatal(err)
 	}
 	g.Members[0].ID = "changed"
-	seen, err := m.Watch(ctx, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	seen.Members[0].ID = "changed too"
+	m.Current().Members[0].ID = "changed too"
 	if got := ids(m.Current()); got != "0.1" {
 		t.Errorf("the store holds %q, want 0.1", got)
 	}

@@ -13,7 +13,8 @@ import (
 // and does not depend on the order of seen, the observers' reports (sightings) about each process. A member's slot
 // is its position at launch, which a replacement process reuses. The rules are:
 //
-//   - Survivors keep their order. Newcomers follow them, sorted by slot.
+//   - Survivors keep their order. Newcomers follow them, sorted by slot. With p.KeepRanks, survivors keep their
+//     numbers, and newcomers fill the gaps.
 //   - A member is removed once any observer reports it as Dead or Leaving, which is final. A member that is only
 //     suspected, or has no sightings, stays.
 //   - Only Registered members join, at most one per slot. A suspected newcomer waits.
@@ -61,9 +62,10 @@ func Next(prev Generation, seen []Sighting, now time.Time, p Policy) (next Gener
 	if !c.loses() && len(c.join) == 0 && c.stranded == nil {
 		return Generation{}, "", false
 	}
+	c.number()
 	why = c.why()
 	planned := len(c.stay) > 0 && len(c.died) == 0 && c.stranded == nil
-	return Generation{ID: prev.ID + 1, Members: slices.Concat(c.stay, c.join), Why: why, Planned: planned}, why, true
+	return Generation{ID: prev.ID + 1, Members: c.members, Why: why, Planned: planned}, why, true
 }
 
 // A change is the transition from one generation to the next.
@@ -75,7 +77,8 @@ type change struct {
 	stranded             []int    // ranks in from that stay but need new connections
 	stay                 []Member // in the order of from
 	join                 []Member
-	finished             bool // a member of stay has finished
+	members              []Member // stay and join, by their rank in the next generation
+	finished             bool     // a member of stay has finished
 }
 
 // sort classifies each member of the previous generation as dead, leaving, released because the job has too many
@@ -110,6 +113,34 @@ func (c *change) loses() bool { return len(c.stay) < len(c.from.Members) }
 func (c *change) admit(candidates []memberStatus) {
 	for _, s := range candidates[:min(len(candidates), max(c.policy.Max-len(c.stay), 0))] {
 		c.join = append(c.join, s.member)
+	}
+}
+
+// number assigns the ranks of the next generation. If ranks keep their numbers, a newcomer preferably replaces the
+// rank that had its slot, and otherwise one on its host, so that the placement changes as little as possible.
+func (c *change) number() {
+	c.members = slices.Concat(c.stay, c.join)
+	if !c.policy.KeepRanks || len(c.members) != len(c.from.Members) {
+		return
+	}
+	c.members = slices.Clone(c.from.Members)
+	gaps, waiting := slices.Concat(c.died, c.left, c.released), slices.Clone(c.join)
+	for _, fits := range []func(lost, m Member) bool{
+		func(lost, m Member) bool { return m.Slot == lost.Slot },
+		func(lost, m Member) bool { return m.Host == lost.Host },
+		func(_, _ Member) bool { return true },
+	} {
+		var open []int
+		for _, r := range gaps {
+			i := slices.IndexFunc(waiting, func(m Member) bool { return fits(c.from.Members[r], m) })
+			if i < 0 {
+				open = append(open, r)
+				continue
+			}
+			c.members[r] = waiting[i]
+			waiting = slices.Delete(waiting, i, i+1)
+		}
+		gaps = open
 	}
 }
 

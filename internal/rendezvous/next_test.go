@@ -455,3 +455,15 @@ func BenchmarkNext(b *testing.B) {
 		}
 	}
 }
+
+func TestNextKeepsRanks(t *testing.T) {
+	a, b, c, d := member(0, 1), member(1, 1).on("far"), member(2, 1), member(3, 1)
+	p := fixed(4)
+	p.KeepRanks = true
+	// A newcomer prefers the rank of its slot, and then a rank on its host.
+	near, far, again := member(4, 1), member(5, 1).on("far"), member(2, 2)
+	next, why, _ := Next(generation(1, b, c, d, a), join(all(Dead, 1, a, b, c), registered(d, near, far, again)), at(2), p)
+	if want := generation(2, far, again, d, near); ids(next) != ids(want) || !strings.Contains(why, "as rank 3") {
+		t.Errorf("%s (%s), want %s", ids(next), why, ids(want))
+	}
+}

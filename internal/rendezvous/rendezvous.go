@@ -24,6 +24,9 @@ type Member struct {
 	// Gang means that the member's program manages its own training state, and registers only to report its steps.
 	// The launcher handles failures, stops and restarts as for a program that does not use the worker API.
 	Gang bool `json:"gang,omitempty"`
+	// KeepRanks means that every rank of the member's program has private state, as in a DDP or FSDP script. The
+	// job's size must not change, and a process must keep its rank number (see Policy.KeepRanks).
+	KeepRanks bool `json:"keep_ranks,omitempty"`
 	// Least is the minimum number of ranks that the member's model needs, because it is partitioned across that
 	// many. It is 0 if a single rank holds the model.
 	Least int `json:"least,omitempty"`
@@ -78,6 +81,9 @@ type Sighting struct {
 type Policy struct {
 	Min, Max int           // bounds on the world size; equal for a job of fixed size
 	Settle   time.Duration // how long a newcomer must be registered before the job is interrupted to admit it
+	// KeepRanks makes survivors keep their rank numbers, and newcomers take those of the ranks that they replace.
+	// Min and Max must both be the size of the previous generation, if there is one.
+	KeepRanks bool
 }
 
 // ErrConflict means that a commit was based on a generation that is not the store's current one.
@@ -87,6 +93,7 @@ var ErrConflict = errors.New("rendezvous: generation has moved on")
 type Store interface {
 	// Commit makes next the current generation if the current ID is still prev.
 	Commit(ctx context.Context, prev uint64, next Generation) error
-	// Watch blocks until the newest generation's ID is greater than after, and returns that generation.
+	// Watch blocks until the newest generation's ID is greater than after, and returns that generation. Callers
+	// share its members, and must not modify them.
 	Watch(ctx context.Context, after uint64) (Generation, error)
 }

@@ -2,6 +2,7 @@ package rendezvous
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -76,12 +77,12 @@ func (c *change) joinText(hosts bool) string {
 		}
 	}
 	names := make([]string, 0, maxNamed)
-	for i, m := range c.join[:min(len(c.join), maxNamed)] {
+	for _, m := range c.join[:min(len(c.join), maxNamed)] {
 		host := ""
 		if hosts {
 			host = " on " + m.Host
 		}
-		names = append(names, fmt.Sprintf("pid %d%s as rank %d", m.PID, host, len(c.stay)+i))
+		names = append(names, fmt.Sprintf("pid %d%s as rank %d", m.PID, host, slices.Index(c.members, m)))
 	}
 	return list(names, len(c.join))
 }

@@ -90,6 +90,12 @@ func (s *soaked) tell() {
 	}
 	s.ask(func(context.Context, *control.Visitor) error { return nil }) // sets s.name
 	s.Logf("seed %d, at or after %q: ranks %+v, coordinators %+v", *soakSeed, s.doing, s.ranks, s.keepers)
+	select {
+	case <-s.gone:
+		s.Logf("it has ended with %v:\n%s", s.job.ProcessState, s.said.String())
+		return
+	default:
+	}
 	for _, list := range s.lists {
 		ask := exec.Command(s.gorun, "events", s.name)
 		ask.Env = append(slices.Clone(s.env), "XDG_RUNTIME_DIR="+filepath.Dir(list))

@@ -17,6 +17,8 @@ type candidate struct {
 	rank       int // rank in its latest generation; initially its slot
 	host       string
 	pid        int
+	launched   bool // its agent has reported whether it is warm
+	warm       bool // it had imported its libraries before it was started
 	started    time.Time
 	advice     string    // appended to the cause if it ran out of memory
 	restarts   int       // the job's restart count when it started, including forgiven restarts
@@ -30,6 +32,7 @@ type candidate struct {
 	stranded   uint64            // the latest generation in which it lost its connections to its peers
 	unsaved    bool              // it has unsaved steps, and waits for an emergency checkpoint before it exits
 	finished   uint64            // the generation in which it reported that it had finished training
+	done       uint64            // the latest final generation that it is a member of
 	summary    []string
 	released   bool             // it is no longer needed, because the job has shrunk
 	failure    *control.Failure // the failure that it reported itself
@@ -42,14 +45,16 @@ type candidate struct {
 	stalled    string    // why it is considered stalled; "" if it isn't
 	silent     bool      // the stall is due to missing heartbeats
 	stalledIn  uint64    // generation of the stall; it may be in later ones until it exits
-	late       bool      // a warning that it keeps its peers waiting has been logged
+	warnings   int       // number of warnings that it keeps its peers waiting
+	warned     time.Time // time of the last one
+	replaces   bool      // it was started as a spare or replacement of ranks that keep their numbers
 	awaited    bool      // the job has logged that it waits for this rank's state
 	awaitedAt  int       // the job's step count at that time
 	killAt     time.Time // when to kill it if it hasn't exited; zero for never
 	slow       bool      // it has been reported as a straggler
 	evicted    bool      // it is being replaced or moved
 	settles    time.Time // it is not evicted before this time
-	frozen     frozen    // whether one of its processes is stopped by a signal; only used in a gang
+	frozen     frozen    // whether one of its processes is stopped by a signal
 	remedy     string    // what the job does about its death, such as "restarting it"; logged once its output is read
 }
 

@@ -66,7 +66,7 @@ func deterministic(f control.Failure) bool {
 			return true
 		}
 	}
-	return false
+	return f.Final
 }
 
 // causeOf returns the cause and exit status for a rank's exit or reported failure. steps is the job's step count.

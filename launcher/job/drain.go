@@ -60,6 +60,8 @@ func (j *Job) MayDrain(host string) (done bool, err error) {
 		return false, fmt.Errorf("its ranks have not begun to train, or never call worker.Run: only a job that is training can be drained")
 	case j.fixed():
 		return false, errFixed
+	case j.keeps:
+		return false, errKept
 	}
 	s := j.hostAt(site)
 	if err := j.fits(site); err != nil && !j.Joins { // with Joins, more hosts may join
@@ -173,7 +175,7 @@ func (j *Job) drain(e DrainAsked, now time.Time) {
 	case err != nil && j.gen.ID == 0:
 		j.endAgents(site) // treat the host as lost
 		return
-	case errors.Is(err, errFixed) && j.occupied(site):
+	case errors.Is(err, errSameRanks) && j.occupied(site):
 		e.Host = host
 		j.stopWithHost(e, "the program needs a fixed set of ranks", now)
 		return

@@ -246,7 +246,7 @@ func (j *Job) hostUp(e HostUp, now time.Time) {
 // relieve moves ranks from oversubscribed hosts to free slots elsewhere. A host becomes oversubscribed when it
 // takes over the ranks of a lost host because no other host has room for them.
 func (j *Job) relieve() {
-	if j.Oversubscribe || j.grows() {
+	if j.Oversubscribe || j.grows() || j.keeps {
 		return
 	}
 	load, vacant := j.load(), j.vacant()

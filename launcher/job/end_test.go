@@ -140,3 +140,16 @@ func TestHelpSignalsNoRank(t *testing.T) {
 	p := newPlay(t, nil).want("start 0.1", "start 1.1", "start 2.1")
 	p.tell(Failed{control.Failure{Member: "2.1", Rank: -1, Kind: control.KindHelp}}).want()
 }
+
+// A rank sends no heartbeats once training has finished, so only its agent notices that it is stopped.
+func TestRankThatIsStoppedAfterTraining(t *testing.T) {
+	const frozen = "rank 2 (host h, pid 4713) has been stopped by a signal for 1s"
+	stopped := func(hostStall time.Duration) *play {
+		p := started(t, func(r *Rules) { r.Stall, r.HostStall = time.Second, hostStall })
+		p.finish(1, "0.1", "1.1", "2.1").exit("0.1", Ending{}).exit("1.1", Ending{}).did = nil
+		return p.tell(Frozen{"2.1", 4713}).wait(time.Second)
+	}
+	stopped(0).want("note " + frozen + ": the job waits for it; kill -CONT 4713 continues it").
+		tell(Frozen{"2.1", 0}).want("note rank 2 (host h, pid 4713) is running again")
+	stopped(time.Second).want("SIGKILL 2.1").exit("2.1", killed).failedWith(75, frozen+" at step 90")
+}

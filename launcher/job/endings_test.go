@@ -131,6 +131,7 @@ func playEnding(seed uint64, seen map[string]int) *ending {
 	}
 	w.note("%+v, %d steps", rules, w.target)
 	w.job = New(rules, w.now)
+	spaceReviews(w.job, seed)
 	w.act(w.job.Begin(w.now))
 	names := slices.Sorted(maps.Keys(endings))
 	for range w.r.IntN(6) {

@@ -18,6 +18,11 @@ type (
 		Member string
 		PID    int
 	}
+	// Launched reports whether a rank that was started with [Start.Warm] took over a warm process.
+	Launched struct {
+		Member string
+		Warm   bool
+	}
 	// NotStarted reports that an agent could not start a worker process.
 	NotStarted struct {
 		Member string
@@ -129,6 +134,7 @@ func (NotStarted) isEvent()  {}
 func (Exited) isEvent()      {}
 func (Drained) isEvent()     {}
 func (Frozen) isEvent()      {}
+func (Launched) isEvent()    {}
 func (Registered) isEvent()  {}
 func (Reported) isEvent()    {}
 func (Failed) isEvent()      {}
@@ -176,7 +182,13 @@ type (
 		Place   Place
 		// Restarts is the job's restart count, and MaxRestarts is its limit.
 		Restarts, MaxRestarts int
+		// Spare means that ranks keep their numbers, and that the process learns its own only when it joins the job.
+		Spare bool
+		// Warm asks for a warm process, which has imported the script's libraries, for the slot's next start.
+		Warm bool
 	}
+	// EndWarm ends the warm processes on all hosts.
+	EndWarm struct{}
 	// Signal sends a signal to a worker's process group.
 	Signal struct {
 		Member string
@@ -220,6 +232,7 @@ type (
 )
 
 func (Start) isAct()        {}
+func (EndWarm) isAct()      {}
 func (Signal) isAct()       {}
 func (Commit) isAct()       {}
 func (Command) isAct()      {}

@@ -44,7 +44,7 @@ func (j *Job) replace(c *candidate, now time.Time) {
 		useless, c.advice = true, j.MemoryAdvice
 	}
 	counts := c.end.lost == "" && !j.sameEvent(c) // hostLost counts a lost host
-	usedUp := counts && j.restarts >= j.Restarts
+	usedUp := counts && j.restarts >= j.restartLimit()
 	switch {
 	case j.dispensable(c) && (useless || usedUp):
 		cause, _ := causeOf(c, 0)
@@ -74,7 +74,7 @@ func (j *Job) replace(c *candidate, now time.Time) {
 		j.blame(c, now)
 		return
 	}
-	if now.Sub(c.started) > longestPause { // it ran for a while, so this is not a crash loop
+	if now.Sub(c.started) > longestPause || j.keeps && c.step > 0 { // it ran for a while or trained, so this is not a crash loop
 		j.slots[c.slot].failures = 0
 	}
 	if counts {
@@ -88,9 +88,9 @@ func (j *Job) replace(c *candidate, now time.Time) {
 	if j.ranked(c) {
 		j.outage.begin(j.gen.ID, now)
 	}
-	c.remedy = fmt.Sprintf("restarting it (restart %d of %d)", j.restarts, j.Restarts)
+	c.remedy = fmt.Sprintf("restarting it (restart %d of %d)", j.restarts, j.restartLimit())
 	if j.ranked(c) && j.spare() != nil {
-		c.remedy = fmt.Sprintf("a spare takes its place, and a new spare is started (restart %d of %d)", j.restarts, j.Restarts)
+		c.remedy = fmt.Sprintf("a spare takes its place, and a new spare is started (restart %d of %d)", j.restarts, j.restartLimit())
 	}
 	for i := range j.slots { // restart ranks that had already finished and exited, since they are needed again
 		if o := j.slots[i].current; o.exited && j.slots[i].startAt.IsZero() && !j.slots[i].retired {

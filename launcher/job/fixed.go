@@ -1,9 +1,16 @@
 package job
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+)
+
+// errSameRanks is wrapped by the errors for resizing or draining a job whose program doesn't allow it.
+var errSameRanks = errors.New("the program needs a fixed set of ranks")
 
 // errFixed is the error for resizing or draining a job whose program can't handle membership changes.
-var errFixed = errors.New("the program needs a fixed set of ranks: a Python program can change them only inside hvd.elastic.run")
+var errFixed = fmt.Errorf("%w: a Python program can change them only inside hvd.elastic.run; "+
+	"Trainer, Lightning and gorun.recovery only replace failed ranks", errSameRanks)
 
 // stallFixed limits how long a busy rank may keep its peers waiting, as a multiple of the heartbeat timeout, in a
 // program that can't handle membership changes. Killing a rank ends such a job, so the limit is longer than the

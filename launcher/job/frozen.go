@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// frozen describes a process that was stopped by a signal, such as SIGSTOP, in a rank that doesn't use the worker
-// API. Ranks that use the API are judged by their heartbeats instead.
+// frozen describes a process that was stopped by a signal, such as SIGSTOP. It matters only for a rank that sends no
+// heartbeats, because it doesn't use the worker API or has finished training.
 type frozen struct {
 	pid   int // 0 for none
 	since time.Time
@@ -20,7 +20,7 @@ func (j *Job) freeze(e Frozen, now time.Time) {
 		return
 	}
 	if e.PID == 0 {
-		if c.frozen.named && j.phase == training {
+		if c.frozen.named && j.phase <= finishing {
 			j.about(c).note("rank %d (host %s, pid %d) is running again", c.rank, c.host, c.pid)
 		}
 		for _, o := range j.candidates() { // give ranks that were stopped with it time to continue too
@@ -33,14 +33,17 @@ func (j *Job) freeze(e Frozen, now time.Time) {
 // frozenAt returns when a rank that was stopped by a signal exceeds the stall timeout. It returns the zero time if
 // that doesn't apply.
 func (j *Job) frozenAt(c *candidate) time.Time {
-	if c.frozen.pid == 0 || c.frozen.named || c.exited || c.registered || j.Stall == 0 || j.phase != training || j.hasJoined() {
+	if c.frozen.pid == 0 || c.frozen.named || c.exited || j.Stall == 0 {
 		return time.Time{}
 	}
-	return c.frozen.since.Add(j.Stall)
+	if j.phase == finishing && j.ranked(c) || j.phase == training && !c.registered && !j.hasJoined() {
+		return c.frozen.since.Add(j.Stall)
+	}
+	return time.Time{}
 }
 
-// judgeFrozen handles ranks that don't use the worker API and have been stopped by a signal, such as SIGSTOP, for
-// longer than the stall timeout. It normally only warns, because killing such a rank loses the work of all ranks.
+// judgeFrozen handles ranks that send no heartbeats and have been stopped by a signal, such as SIGSTOP, for longer
+// than the stall timeout. It normally only warns, because such a rank can't be replaced, so killing it loses work.
 // It kills the rank only if --stall was given and some other rank is not stopped.
 func (j *Job) judgeFrozen(due func(time.Time) bool, now time.Time) {
 	all := j.candidates()

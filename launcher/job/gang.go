@@ -38,12 +38,13 @@ type follower struct {
 }
 
 // maxRestarts returns the job's restart limit. If the program has not used gorun's worker API so far, its ranks can
-// only be restarted all together. The limit is then 0, unless Rules.GangRestarts enables such restarts.
+// only be restarted all together. The limit is then 0, unless Rules.GangRestarts or Rules.Warm enables such
+// restarts.
 func (j *Job) maxRestarts() int {
-	if j.mayBeGang() && !j.hasJoined() && !j.GangRestarts {
+	if j.mayBeGang() && !j.hasJoined() && !j.GangRestarts && !j.Warm {
 		return 0
 	}
-	return j.Restarts
+	return j.restartLimit()
 }
 
 // gangExit handles the failure of rank c in a job whose ranks can only restart together (a gang). It normally stops
@@ -68,7 +69,7 @@ func (j *Job) gangExit(c *candidate, now time.Time) {
 // they are to be restarted, it returns the log text that announces the restart. Otherwise it fails the job and
 // returns "".
 func (j *Job) endAttempt(c *candidate, now time.Time) (remedy string) {
-	if !j.GangRestarts || j.restarts >= j.Restarts {
+	if allowed := j.GangRestarts || j.Warm && !c.scriptError(); !allowed || j.restarts >= j.restartLimit() {
 		j.blame(c, now)
 		return ""
 	}
@@ -76,7 +77,7 @@ func (j *Job) endAttempt(c *candidate, now time.Time) (remedy string) {
 	j.phase = restarting
 	j.killAt = now.Add(j.Grace)
 	j.signalAll(syscall.SIGTERM)
-	return fmt.Sprintf("restarting all ranks (restart %d of %d)", j.restarts, j.Restarts)
+	return fmt.Sprintf("restarting all ranks (restart %d of %d)", j.restarts, j.restartLimit())
 }
 
 // awaitFirstCause ends the wait for a root cause after a rank has exited only because it lost a peer. If no other

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -77,4 +78,14 @@ func TestARankThatIsStoppedForARestartDoesNotEndTheJob(t *testing.T) {
 
 func TestSparesStartOnceTheProgramJoins(t *testing.T) {
 	startedGang(t, func(r *Rules) { r.Spares = 1 }).register("0.1").want("start 2.1").register("1.1").want("commit 1: 0.1 1.1")
+}
+
+// Once ranks have joined, the job may want more ranks than it has started, and those have no host.
+func TestOnlyAGangHasAHostForEachRank(t *testing.T) {
+	if got := strings.Join(startedGang(t, nil).job.GangHosts(), " "); got != "h h" {
+		t.Errorf("hosts of a gang: %q, want two", got)
+	}
+	if got := started(t, nil).job.GangHosts(); got != nil {
+		t.Errorf("hosts of ranks that have joined: %q, want none", got)
+	}
 }

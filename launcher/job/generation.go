@@ -41,6 +41,9 @@ func (j *Job) stranded(e Stranded, now time.Time) {
 	if j.regroupWhy = words.Line(s.Why); j.regroupWhy != "" {
 		return // the ranks limit these retries themselves
 	}
+	if late != nil && late.exited {
+		return // its replacement starts the next generation
+	}
 	if late != nil {
 		j.regroupWhy = fmt.Sprintf("rank %d (pid %d on %s) is still in its own code: others continue to wait for it", late.rank, late.pid, late.host)
 		if j.announced(late) || j.onPausedHost(late) {
@@ -66,12 +69,15 @@ func (j *Job) regroup(now time.Time) (committed bool) {
 	if j.phase != training || !j.hasJoined() && !j.counts() || now.Before(j.fenced) || j.fixed() {
 		return false
 	}
+	if j.gen.ID == 0 && slices.ContainsFunc(j.slots[:j.NP], func(s slot) bool { return !s.current.registered }) {
+		return false // the first generation needs all ranks
+	}
 	leave := j.drains() && j.moved()
 	donor := ""
 	if leave {
 		donor = j.stateDonor()
 	}
-	var seen []rendezvous.Sighting
+	prev, seen := j.numbering()
 	for _, c := range j.members {
 		if j.gen.ID == 0 && c.slot >= j.NP {
 			continue // keep spares out, so that the first generation matches the placement
@@ -91,7 +97,7 @@ func (j *Job) regroup(now time.Time) (committed bool) {
 	if donor != "" && policy.Max == 1 { // the donor and its replacement
 		policy.Min, policy.Max = 2, 2
 	}
-	next, why, ok := rendezvous.Next(j.gen, seen, now, policy)
+	next, why, ok := rendezvous.Next(prev, seen, now, policy)
 	// Ranks follow one planned generation at a time. If the job were two ahead, they would be fenced from writing
 	// the checkpoint for a stop. Such a stop comes at just this moment when a platform shuts down all hosts
 	// together.
@@ -125,10 +131,14 @@ func (j *Job) advance(next rendezvous.Generation, now time.Time) {
 	for r, m := range next.Members {
 		c := j.members[m.ID]
 		c.generation = next.ID
-		if c.rank != r {
+		if c.rank != r && !(j.keeps && next.Emergency) {
 			c.rank = r
 			j.do(Label{c.member, r})
 		}
+	}
+	if !next.Emergency {
+		j.numbered = next.Members
+		j.labelSpares()
 	}
 	j.held = false
 	if !slices.ContainsFunc(next.Members, func(m rendezvous.Member) bool { return j.members[m.ID].holds }) {

@@ -22,6 +22,8 @@ func (j *Job) Handle(e Event, now time.Time) []Act {
 		if j.cause != nil && j.cause.member == e.Member { // its exit was reported before its start
 			j.cause.PID = e.PID
 		}
+	case Launched:
+		j.launched(e)
 	case NotStarted:
 		c := j.members[e.Member]
 		if c == nil || c.exited {
@@ -89,16 +91,7 @@ func (j *Job) Handle(e Event, now time.Time) []Act {
 		j.fail(Cause{Rank: -1, Host: j.Host, Kind: control.KindLaunch, Detail: e.Err.Error()}, control.StatusTemporary, now)
 	case Tick:
 	}
-	j.nextPhase(now)
-	j.giveUpPaused(now)
-	j.adapt(now)
-	j.clock(now)
-	if !j.emergency(now) && j.regroup(now) {
-		j.adapt(now) // the new generation may need further changes
-	}
-	j.emptied(now)
-	j.giveBack(now)
-	j.settle(now)
+	j.review(now)
 	return j.take()
 }
 

@@ -19,33 +19,41 @@ type Place struct {
 	WorldSize            int
 }
 
-// placeOf returns the host, local rank and related values for the worker process in slot i, the job's i-th process
-// position. Local ranks follow the order of slots. Spares come after all ranks, and don't count toward the world
-// size or the local size.
-func (j *Job) placeOf(i int) Place {
-	p := Place{Host: j.Sites[j.slots[i].site], First: j.Sites[j.slots[0].site], WorldSize: j.NP}
-	met := map[int]bool{}
-	for k := range j.slots {
-		site := j.slots[k].site
-		if !met[site] {
-			met[site] = true
-			if k < j.NP || k <= i {
-				p.HostsInUse = len(met)
-			}
-			if site == j.slots[i].site {
-				p.HostRank = len(met) - 1
-			}
+// places returns the host, local rank and related values for the worker process in each slot. Local ranks follow
+// the order of slots. Spares come after all ranks, and don't count toward the world size or the local size.
+func (j *Job) places() []Place {
+	type hostUse struct{ number, processes, ranks int }
+	all, uses := make([]Place, len(j.slots)), make([]hostUse, len(j.Sites))
+	hosts, hostsOfRanks := 0, 0
+	for i, s := range j.slots {
+		use := &uses[s.site]
+		if use.processes == 0 {
+			use.number = hosts
+			hosts++
 		}
-		if site == j.slots[i].site {
-			if k < i {
-				p.LocalRank++
-			}
-			if k < j.NP {
-				p.LocalSize++
-			}
+		all[i] = Place{
+			Host: j.Sites[s.site], LocalRank: use.processes, HostRank: use.number, HostsInUse: hosts,
+			First: j.Sites[j.slots[0].site], WorldSize: j.NP,
+		}
+		use.processes++
+		if i < j.NP {
+			use.ranks++
+			hostsOfRanks = hosts
 		}
 	}
-	return p
+	for i, s := range j.slots {
+		all[i].LocalSize, all[i].HostsInUse = uses[s.site].ranks, max(all[i].HostsInUse, hostsOfRanks)
+	}
+	return all
+}
+
+// GangHosts returns the host of each rank, for as long as all ranks start together. It returns nil once the program
+// uses the worker API. Processes then start one at a time, and some ranks may have no host yet.
+func (j *Job) GangHosts() []string {
+	if j.hasJoined() || len(j.gangHosts) < j.NP {
+		return nil
+	}
+	return j.gangHosts[:j.NP]
 }
 
 // pickHost returns the index of the host on which to start a spare or an additional process, or to replace a
@@ -59,9 +67,9 @@ func (j *Job) pickHost() int {
 			room[s.site]--
 		}
 	}
-	best := -1
+	best, shunned := -1, j.shunned()
 	for site := range j.Sites {
-		if j.usable(site) && (best < 0 || j.roomier(room, site, best)) {
+		if j.usable(site) && (best < 0 || roomier(room, shunned, site, best)) {
 			best = site
 		}
 	}
@@ -104,13 +112,13 @@ func (j *Job) hostLost(host, why string, now time.Time) {
 				host, why, j.ElasticTimeout)
 		case j.hasJoined() && (together || slices.ContainsFunc(ranks, j.sameEvent)):
 			j.at(host).warn("host %s was lost too: %s: starting its %s on other hosts", host, why, words.Plural(len(ranks), "rank"))
-		case j.hasJoined() && j.restarts >= j.Restarts:
+		case j.hasJoined() && j.restarts >= j.restartLimit():
 			ranks[0].end = gone
 			j.blame(ranks[0], now)
 		case j.hasJoined():
 			j.restart(now)
 			j.at(host).warn("host %s was lost: %s: starting its %s on other hosts (restart %d of %d)",
-				host, why, words.Plural(len(ranks), "rank"), j.restarts, j.Restarts)
+				host, why, words.Plural(len(ranks), "rank"), j.restarts, j.restartLimit())
 		default:
 			j.at(host).warn("host %s was lost: %s", host, why)
 		}

@@ -93,7 +93,7 @@ func TestAGangThatLostAHostStartsAnewOnTheOthers(t *testing.T) {
 	moved := func(rank int) string {
 		return fmt.Sprintf("note restarting rank %d on host h instead of h2, so that host has one more local rank\n", rank)
 	}
-	if said := strings.Join(p.did, "\n"); !strings.HasSuffix(said, moved(0)+"start 0.2\n"+moved(1)+"start 1.2\nstart 2.2") {
+	if said := strings.Join(p.did, "\n"); !strings.HasSuffix(said, moved(0)+moved(1)+"start 0.2\nstart 1.2\nstart 2.2") {
 		t.Fatalf("decided\n%s", said)
 	}
 	for _, c := range p.job.candidates() {
@@ -108,7 +108,7 @@ func TestPlaces(t *testing.T) {
 	for slot, want := range []Place{
 		{"a", 0, 3, 0, 2, "a", 5}, {"a", 1, 3, 0, 2, "a", 5}, {"a", 2, 3, 0, 2, "a", 5}, {"b", 0, 2, 1, 2, "a", 5}, {"b", 1, 2, 1, 2, "a", 5},
 	} {
-		if got := j.placeOf(slot); got != want {
+		if got := j.places()[slot]; got != want {
 			t.Errorf("slot %d: %+v, want %+v", slot, got, want)
 		}
 	}

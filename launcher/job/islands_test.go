@@ -161,6 +161,7 @@ func playIslands(seed uint64, whole bool) (wrong string, saw voyage, log []strin
 		}
 	}
 	w.job = New(rules, w.now)
+	spaceReviews(w.job, seed)
 	w.act(w.job.Begin(w.now))
 	for range 1 + w.r.IntN(4) {
 		w.after(w.upTo(time.Minute), w.cutOff)

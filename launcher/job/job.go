@@ -33,6 +33,7 @@ type Job struct {
 	Rules
 	Started             time.Time
 	handled             time.Time // time of the last event
+	reviews             reviews
 	phase               phase
 	slots               []slot
 	members             map[string]*candidate   // by member ID, including dead ones
@@ -50,8 +51,13 @@ type Job struct {
 
 	counted time.Time // when the first rank of this gang attempt registered to report steps; zero if none has
 
-	attempt    int  // a gang's attempt number, from 1
-	recovering bool // no step has completed since the last restart
+	keeps    bool                // ranks keep their numbers; see kept.go
+	numbered []rendezvous.Member // members of the newest generation that is not an emergency generation
+
+	attempt    int      // a gang's attempt number, from 1
+	gangHosts  []string // the host of each rank in that attempt
+	launches   int      // ranks of that attempt whose agents have reported whether they are warm
+	recovering bool     // no step has completed since the last restart
 
 	lost          map[int]string // lost hosts, with the reason
 	hostRecords   map[int]*hostRecord
@@ -115,6 +121,7 @@ func New(r Rules, now time.Time) *Job {
 // Begin returns the actions that start the job's initial worker processes.
 func (j *Job) Begin(now time.Time) []Act {
 	j.startAll(now)
+	j.reviews.deadline = j.nextTimer()
 	return j.take()
 }
 

@@ -258,6 +258,18 @@ func TestWhoWaitsForALateRankIsNoFailure(t *testing.T) {
 	}
 }
 
+// A rank that died before it connected is reported as dead, and not as late.
+func TestADeadRankIsNotReportedAsLate(t *testing.T) {
+	p := started(t, nil)
+	p.exit("1.1", killed)
+	p.did = nil
+	p.tell(Stranded{control.Stranded{Member: "0.1", Generation: 1, Detail: "not all ranks connected", Peer: "1.1"}, "1.1"})
+	p.register("1.2")
+	if said := strings.Join(p.did, "\n"); !strings.Contains(said, "died") || strings.Contains(said, "own code") {
+		t.Errorf("the job did:\n%s", said)
+	}
+}
+
 // Ranks may request new generations more often than the limit on failed connections allows, because they enforce
 // their own limit.
 func TestRanksStartOver(t *testing.T) {

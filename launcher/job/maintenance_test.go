@@ -104,6 +104,7 @@ func playMaintenance(seed uint64) (wrong string, did upkeep, log []string) {
 	}
 	w.note("%d ranks (%d to %d) on %v with %v slots, of hosts %v", r.NP, r.MinNP, r.MaxNP, r.Sites, r.Capacity, w.hosts)
 	w.job = New(r, w.now)
+	spaceReviews(w.job, seed)
 	w.act(w.job.Begin(w.now))
 	actions := []func(){c.drain, c.drain, c.undo, c.resize, c.resize, c.restart, c.restart, c.join, c.farewell}
 	if seed%2 == 1 {

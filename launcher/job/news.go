@@ -13,6 +13,8 @@ func EventOf(n control.AgentNews) Event {
 	switch {
 	case n.Started != nil:
 		return Started{n.Started.Member, n.Started.PID}
+	case n.Launched != nil:
+		return Launched(*n.Launched)
 	case n.NotStarted != nil:
 		return NotStarted{n.NotStarted.Member, errors.New(n.NotStarted.Error)}
 	case n.Exited != nil:
@@ -40,6 +42,8 @@ func NewsOf(e Event) *control.AgentNews {
 	switch e := e.(type) {
 	case Started:
 		return &control.AgentNews{Started: &control.AgentStarted{Member: e.Member, PID: e.PID}}
+	case Launched:
+		return &control.AgentNews{Launched: (*control.AgentLaunched)(&e)}
 	case NotStarted:
 		return &control.AgentNews{NotStarted: &control.AgentNotStarted{Member: e.Member, Error: e.Err.Error()}}
 	case Exited:

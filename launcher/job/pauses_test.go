@@ -100,6 +100,7 @@ func playPauses(seed uint64) *pauseWorld {
 		Job: "7f3a", Host: "a", Sites: []string{"a", "b", "c"}, Placed: placed, Capacity: []int{0, 0, 0}, NP: np, Restarts: 3, Source: true,
 		StartTimeout: 2 * simLong, Grace: 5 * time.Second, Stall: simStall, HostStall: simStall * time.Duration(w.r.IntN(2)),
 	}, w.now)
+	spaceReviews(w.job, seed)
 	w.act(w.job.Begin(w.now))
 	w.train()
 	for i := 0; i < 3 && w.wrong == ""; i++ {
@@ -117,13 +118,23 @@ func playPauses(seed uint64) *pauseWorld {
 	for _, m := range w.gen.Members {
 		w.tell(Finished{control.Finish{Member: m.ID, Generation: w.gen.ID, Step: w.steps}})
 	}
+	w.review() // ranks exit only when they see the final generation
 	for _, p := range w.ranks {
 		w.end(p, well)
 	}
+	w.review()
 	if v := w.job.Verdict(w.now); !w.job.Ended() || !v.OK {
 		w.fail("the job has not finished: %v", v.Cause)
 	}
 	return w
+}
+
+// review lets time pass until a postponed review has taken place.
+func (w *pauseWorld) review() {
+	if due := w.job.reviews.due; !due.IsZero() {
+		w.now = due
+		w.tell(Tick{})
+	}
 }
 
 func (w *pauseWorld) note(format string, args ...any) {

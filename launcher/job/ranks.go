@@ -8,7 +8,7 @@ func (j *Job) hasJoined() bool { return !j.joined.IsZero() }
 
 // candidates returns the most recently started worker process of each slot, including processes that have exited.
 func (j *Job) candidates() []*candidate {
-	var all []*candidate
+	all := make([]*candidate, 0, len(j.slots))
 	for i := range j.slots {
 		if c := j.slots[i].current; c != nil {
 			all = append(all, c)
@@ -24,8 +24,7 @@ func (j *Job) ranked(c *candidate) bool {
 		return c.slot < j.NP
 	}
 	if j.gen.Done {
-		_, finished := j.gen.Rank(c.member)
-		return finished
+		return c.done == j.gen.ID
 	}
 	return c.generation == j.gen.ID
 }

@@ -47,6 +47,18 @@ func (a *sameStepFailures) observe(generation uint64, step int) {
 	}
 }
 
+// ranksPerRestart is the number of ranks for which a job gets one more restart, unless the user has set the limit.
+const ranksPerRestart = 128
+
+// restartLimit returns the number of restarts that are allowed. By default it grows with the job, as the rate of
+// hardware failures does.
+func (j *Job) restartLimit() int {
+	if j.MoreRestarts {
+		return j.Restarts + j.NP/ranksPerRestart
+	}
+	return j.Restarts
+}
+
 // restart counts one restart against the job's limit. One fault counts once, however many ranks it affects.
 func (j *Job) restart(now time.Time) {
 	j.restarts++

@@ -99,6 +99,10 @@ func (j *Job) finish(f control.Finish, now time.Time) {
 	j.finalValues, j.bundle = control.Merged(j.finalValues, f.Values), cmp.Or(f.Bundle, j.bundle)
 	j.steps = max(j.steps, f.Step)
 	c.step = max(c.step, f.Step)
+}
+
+// endTraining commits the final generation once all ranks have finished.
+func (j *Job) endTraining(now time.Time) {
 	if j.phase != training || j.gen.ID == 0 || j.counts() { // a gang ends when its ranks exit
 		return
 	}
@@ -109,6 +113,9 @@ func (j *Job) finish(f control.Finish, now time.Time) {
 	next := rendezvous.Generation{ID: j.gen.ID + 1, Members: trained.Members, Why: "every rank has finished", Done: true}
 	j.do(Commit{j.gen.ID, next})
 	j.gen, j.earlier = next, nil
+	for _, m := range next.Members {
+		j.members[m.ID].done = next.ID
+	}
 	j.phase = finishing
 	j.dropStarts()
 	j.finishedAt, j.killAt = now, now.Add(j.exitWithin())

@@ -32,6 +32,8 @@ func (j *Job) MayResize(np int) error {
 		return fmt.Errorf("its ranks have not begun to train, or never call worker.Run: only a job that is training can be resized")
 	case j.fixed():
 		return errFixed
+	case j.keeps:
+		return errKept
 	case np < j.least():
 		return fmt.Errorf("%s: one replica of the model takes %d ranks (Split × Stages): ask for %[2]d or more", words.Plural(np, "rank"), j.least())
 	case known && np+j.Spares > total && !j.Oversubscribe && !j.Joins:
@@ -164,12 +166,12 @@ func (j *Job) trim() {
 }
 
 // grows reports whether the job is waiting for additional ranks.
-func (j *Job) grows() bool { return j.gen.ID > 0 && len(j.gen.Members) < j.NP }
+func (j *Job) grows() bool { return j.gen.ID > 0 && len(j.gen.Members) < j.NP && !j.keeps }
 
 // dispensable reports whether the job can continue without worker process c, because no rank is waiting for it.
 // That applies to spares and to processes that would grow the job.
 func (j *Job) dispensable(c *candidate) bool {
-	if j.gen.ID == 0 || j.phase != training || j.ranked(c) {
+	if j.gen.ID == 0 || j.phase != training || j.ranked(c) || j.keeps && len(j.gen.Members) < j.NP {
 		return false
 	}
 	for _, m := range j.gen.Members {
@@ -210,7 +212,7 @@ func (j *Job) giveUp(c *candidate, why string) {
 // policy returns the rendezvous policy, with the minimum and maximum number of ranks, for the next generation.
 // While a job grows, its existing ranks keep training.
 func (j *Job) policy() rendezvous.Policy {
-	p := rendezvous.Policy{Min: j.NP, Max: j.NP}
+	p := rendezvous.Policy{Min: j.NP, Max: j.NP, KeepRanks: j.keeps}
 	if j.elastic() && j.gen.ID > 0 { // train with fewer ranks while others start
 		p.Min, p.Settle = j.MinNP, growSettle
 		return p
@@ -235,13 +237,13 @@ func (j *Job) settledAt(c *candidate) time.Time {
 // are the members of the previous generation (before) that the current one leaves out. They exit by themselves when
 // they learn of the new generation.
 func (j *Job) release(before rendezvous.Generation) {
+	stays := j.gen.Ranks()
 	for _, m := range before.Members {
-		c := j.members[m.ID]
-		if _, stays := j.gen.Rank(m.ID); stays || !j.gen.Planned {
-			continue
+		if _, ok := stays[m.ID]; !ok && j.gen.Planned {
+			c := j.members[m.ID]
+			c.released = true
+			j.slots[c.slot].retired = true
 		}
-		c.released = true
-		j.slots[c.slot].retired = true
 	}
 	j.trim()
 }

@@ -59,3 +59,22 @@ func TestADeathAfterARecoveryCountsBeforeItsStepIsReported(t *testing.T) {
 		t.Errorf("%d restarts, want 2: %q", p.job.restarts, p.did)
 	}
 }
+
+func TestTheDefaultRestartLimitGrowsWithTheJob(t *testing.T) {
+	for _, c := range []struct {
+		np, want int
+		more     bool
+	}{{127, 3, true}, {512, 7, true}, {512, 3, false}} {
+		p := newPlay(t, func(r *Rules) { r.NP, r.MoreRestarts = c.np, c.more })
+		for slot := range c.np {
+			p.register(memberID(slot, 1))
+		}
+		for slot := 0; p.job.cause == nil; slot++ {
+			p.wait(time.Second).tell(step("100.1", p.job.gen.ID, slot+1))
+			p.exit(memberID(slot, 1), killed).wait(time.Second).register(memberID(slot, 2))
+		}
+		if p.job.restarts != c.want {
+			t.Errorf("%d ranks, MoreRestarts %v: the job failed after %d restarts, want %d", c.np, c.more, p.job.restarts, c.want)
+		}
+	}
+}

@@ -13,7 +13,11 @@ type Rules struct {
 	Spares        int  // extra processes that stand by to replace a failed rank
 	Oversubscribe bool // allow more ranks than slots
 	Restarts      int  // restarts allowed; a gang's ranks restart together and count once
+	MoreRestarts  bool `json:",omitempty"` // a large job is allowed more restarts than that
 	GangRestarts  bool // Restarts applies to gangs
+	// Warm makes a gang restart from warm processes. Without GangRestarts, it also allows the gang to restart, except
+	// after an error in the script.
+	Warm bool `json:",omitempty"`
 	// MemoryAdvice, if set, tells the user how to reduce memory use. A rank that runs out of memory is then not
 	// restarted, because it would need as much again.
 	MemoryAdvice string `json:",omitempty"`

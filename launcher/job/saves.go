@@ -3,6 +3,7 @@ package job
 import (
 	"cmp"
 	"fmt"
+	"syscall"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
@@ -29,6 +30,7 @@ type saves struct {
 	failed    int           // checkpoints that could not be written
 	owed      bool          // the job is ending and expects a final checkpoint
 	concluded bool          // the final checkpoint was written or has failed
+	tried     uint64        // the last emergency generation that has written its checkpoint or failed to
 	progress  time.Time     // when that checkpoint last made progress
 	announced bool          // the job has logged that it is waiting for it
 	failure   string        // why there will be no last checkpoint
@@ -65,6 +67,7 @@ func (j *Job) recordSave(s control.Saved, now time.Time) {
 		return
 	}
 	if j.gen.Emergency && s.Generation == j.gen.ID {
+		v.tried = j.gen.ID
 		for _, m := range j.gen.Members {
 			j.members[m.ID].unsaved = false
 		}
@@ -133,9 +136,14 @@ func (j *Job) emergency(now time.Time) bool {
 		return false
 	}
 	var live []rendezvous.Member
-	asked, stranded := j.gen.Emergency && j.saving(), false // the rank that asked may have died since
+	var empty []*candidate                                                               // replacements that may run the script's setup for minutes, and have nothing to save
+	asked, stranded := j.gen.Emergency && j.saves.tried != j.gen.ID && j.saving(), false // the rank that asked may have died since
 	for _, m := range j.gen.Members {
-		if c := j.members[m.ID]; c.state() == rendezvous.Registered && c.stalled == "" {
+		switch c := j.members[m.ID]; {
+		case c.state() != rendezvous.Registered || c.stalled != "":
+		case j.keeps && j.phase == stopping && !c.holds:
+			empty = append(empty, c)
+		default:
 			live = append(live, m)
 			asked, stranded = asked || c.unsaved, stranded || c.stranded == j.gen.ID
 		}
@@ -145,6 +153,9 @@ func (j *Job) emergency(now time.Time) bool {
 	}
 	why := fmt.Sprintf("%s for an emergency checkpoint", words.Plural(len(live), "rank"))
 	j.advance(rendezvous.Generation{ID: j.gen.ID + 1, Members: live, Why: why, Emergency: true}, now)
+	for _, c := range empty {
+		j.do(Signal{c.member, syscall.SIGKILL})
+	}
 	return true
 }
 

@@ -98,6 +98,7 @@ func playSchedule(seed uint64) (wrong string, log []string) {
 	w.job = New(Rules{
 		Job: "7f3a", Host: "h", NP: np, Spares: spares, Restarts: restartsAllowed, Source: true, StartTimeout: time.Minute, Grace: 5 * time.Second,
 	}, w.now)
+	spaceReviews(w.job, seed)
 	w.act(w.job.Begin(w.now))
 	for range w.r.IntN(3) {
 		to := 1 + w.r.IntN(6)

@@ -207,12 +207,15 @@ func (j *Job) evicts() bool {
 	return slices.ContainsFunc(j.candidates(), func(c *candidate) bool { return c.evicted && !c.exited && !c.released })
 }
 
-// shuns reports whether a rank is being evicted from the host at index site. Its replacement should then run
-// elsewhere.
-func (j *Job) shuns(site int) bool {
-	return slices.ContainsFunc(j.candidates(), func(c *candidate) bool {
-		return c.evicted && !c.released && j.slots[c.slot].site == site
-	})
+// shunned reports for each host whether a rank is being evicted from it. Its replacement should then run elsewhere.
+func (j *Job) shunned() []bool {
+	hosts := make([]bool, len(j.Sites))
+	for _, c := range j.candidates() {
+		if c.evicted && !c.released {
+			hosts[j.slots[c.slot].site] = true
+		}
+	}
+	return hosts
 }
 
 // cancelEvictions keeps the ranks that were about to be evicted. It is called when their replacements are
@@ -231,9 +234,9 @@ func (j *Job) cancelEvictions() {
 // roomier reports whether host a is better than host b for a new process. room holds each host's free slots, and is
 // negative for an oversubscribed host. A host is preferred if it has free slots and none of its ranks is being
 // evicted. Otherwise the host with more room is better.
-func (j *Job) roomier(room []int, a, b int) bool {
+func roomier(room []int, shunned []bool, a, b int) bool {
 	free := func(site int) int {
-		if room[site] > 0 && !j.shuns(site) {
+		if room[site] > 0 && !shunned[site] {
 			return 1
 		}
 		return 0

@@ -58,7 +58,7 @@ func TestSparesAreWhereThereIsRoom(t *testing.T) {
 		r.Sites, r.Placed, r.Capacity, r.Spares = []string{"a", "b"}, []int{0, 0, 1}, []int{2, 4}, 2
 	})
 	for i, want := range []string{"a", "a", "b", "b", "b"} {
-		place := p.job.placeOf(i)
+		place := p.job.places()[i]
 		if place.Host != want {
 			t.Errorf("slot %d is on %s, want %s", i, place.Host, want)
 		}

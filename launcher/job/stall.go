@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
@@ -16,7 +15,11 @@ import (
 // heartbeat timeout. The limit for other work is control.StallWorks.
 const stallSaves = 60
 
-// dumpFor is how long a hung rank has to dump its stacks after SIGQUIT.
+// stallScript is how long a rank of a PyTorch script may keep its peers waiting before the first warning, as a
+// multiple of the heartbeat timeout. After maxDoublings, that delay exceeds stallFixed.
+const stallScript, maxDoublings = 6, 6
+
+// dumpFor is how long a hung rank has to dump its stacks before it is killed.
 const dumpFor = time.Second
 
 // Stalls detects hung ranks from their heartbeats. It reads no clock and is not safe for concurrent use.
@@ -87,10 +90,7 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 	if s.limit <= 0 || j.phase != training || j.gen.ID == 0 {
 		return nil
 	}
-	fixed, works := j.fixed(), control.StallWorks*s.limit
-	if fixed {
-		works = stallFixed * s.limit
-	}
+	fixed := j.fixed() || j.keeps
 	heldUp, waited := false, time.Duration(0) // whether any rank is blocked, and the longest wait
 	for _, m := range j.gen.Members {
 		c := j.members[m.ID]
@@ -121,6 +121,7 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 		h := s.heartbeats[m.ID]
 		quiet := now.Sub(h.at)
 		kept := min(h.pulse.For()+quiet, waited)
+		warn, works := s.patience(j, j.members[m.ID], fixed)
 		if quiet >= s.limit/2 {
 			quietOnes = append(quietOnes, m.ID)
 		}
@@ -133,7 +134,7 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 			if kept > busy.since {
 				busy = hanging{Stalled{m.ID, keeps("kept", kept, h.pulse.Doing), false, false}, kept}
 			}
-		case h.pulse.Doing == control.Works && kept >= s.reportAfter() && kept > late.since && !j.members[m.ID].late:
+		case h.pulse.Doing == control.Works && kept >= warn && kept > late.since:
 			late = hanging{Stalled{m.ID, keeps("keeps", kept, h.pulse.Doing), false, true}, kept}
 		}
 	}
@@ -150,6 +151,26 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 		return []Event{late.Stalled}
 	}
 	return nil
+}
+
+// patience returns how long the busy rank c may keep its peers waiting before a warning, and before it is killed.
+// fixed selects the long limit, stallFixed.
+func (s *Stalls) patience(j *Job, c *candidate, fixed bool) (warn, kill time.Duration) {
+	warn, kill = s.reportAfter(), control.StallWorks*s.limit
+	if fixed {
+		kill = stallFixed * s.limit
+	}
+	switch {
+	case j.keeps:
+		// The delay doubles, so that a long evaluation is not reported every time, but a later hang still is.
+		warn = stallScript * s.limit << min(c.warnings, maxDoublings)
+		if c.replaces && c.step == 0 { // it runs the script's setup
+			warn, kill = max(warn, j.StartTimeout<<min(c.warnings, maxDoublings)), max(kill, j.StartTimeout)
+		}
+	case c.warnings > 0:
+		warn = kill
+	}
+	return warn, kill
 }
 
 // reportAfter returns how long a rank may go without a heartbeat before it is reported as hung. It is shorter than
@@ -263,8 +284,10 @@ func (s *Stalls) forget(j *Job) {
 		return
 	}
 	s.gen = j.gen.ID
+	ranks := j.gen.Ranks()
 	maps.DeleteFunc(s.heartbeats, func(member string, _ heartbeat) bool {
-		return !j.members[member].departs() && !slices.ContainsFunc(j.gen.Members, func(m rendezvous.Member) bool { return m.ID == member })
+		_, stays := ranks[member]
+		return !stays && !j.members[member].departs()
 	})
 }
 
@@ -277,8 +300,7 @@ func round(d time.Duration) time.Duration {
 }
 
 // stall handles a Stalled event by killing the hung rank, so that it is replaced. A rank that still sends
-// heartbeats is first made to dump its stacks. If the event is only an early warning, nothing is killed. All ranks
-// then dump their stacks, because the suspected rank may itself be waiting for another.
+// heartbeats is first made to dump its stacks. If the event is only an early warning, nothing is killed.
 func (j *Job) stall(e Stalled, now time.Time) {
 	c := j.members[e.member]
 	if c.departs() && e.silent && c.stalled == "" {
@@ -289,11 +311,7 @@ func (j *Job) stall(e Stalled, now time.Time) {
 		return
 	}
 	if e.early {
-		if !c.late {
-			c.late = true
-			j.about(c).warn("rank %d (host %s, pid %d) %s: all ranks dump their stacks%s", c.rank, c.host, c.pid, e.why, j.Stacks)
-			j.do(Command{control.Command{Stacks: true, Why: e.why}})
-		}
+		j.warnLate(c, e.why, now)
 		return
 	}
 	c.stalled, c.silent, c.stalledIn, c.killAt = e.why, e.silent, c.generation, now
@@ -302,8 +320,28 @@ func (j *Job) stall(e Stalled, now time.Time) {
 		cause, _ := causeOf(c, j.steps)
 		j.about(c).warn("%s: dumping its stacks, then killing it", words.Line(cause.String()))
 		c.killAt = now.Add(dumpFor)
-		j.do(Signal{c.member, syscall.SIGQUIT})
+		if j.keeps {
+			j.do(Command{control.Command{Trace: c.member, Why: e.why}})
+		} else {
+			j.do(Signal{c.member, syscall.SIGQUIT})
+		}
 	}
+}
+
+// warnLate warns that rank c keeps its peers waiting. In a PyTorch script, c prints its Python stack. Otherwise all
+// ranks dump their stacks, once, because c may itself be waiting for another rank.
+func (j *Job) warnLate(c *candidate, why string, now time.Time) {
+	switch {
+	case j.keeps && now.Sub(c.warned) >= j.Stall: // an event may be repeated until it is handled
+		j.about(c).warn("rank %d (host %s, pid %d) %s: it prints its Python stack", c.rank, c.host, c.pid, why)
+		j.do(Command{control.Command{Trace: c.member, Why: why}})
+	case !j.keeps && c.warnings == 0:
+		j.about(c).warn("rank %d (host %s, pid %d) %s: all ranks dump their stacks%s", c.rank, c.host, c.pid, why, j.Stacks)
+		j.do(Command{control.Command{Stacks: true, Why: why}})
+	default:
+		return
+	}
+	c.warnings, c.warned = c.warnings+1, now
 }
 
 // killDue sends SIGKILL to the worker processes whose kill time has passed: hung ranks, and processes that a

@@ -11,19 +11,18 @@ import (
 
 // start starts a new worker process in slot i. It moves the slot to another host if its own is lost or draining.
 func (j *Job) start(i int, now time.Time) {
+	j.rehome(i)
+	j.launch(i, j.places()[i], now)
+}
+
+// launch starts a new worker process in slot i, at the given place.
+func (j *Job) launch(i int, place Place, now time.Time) {
 	s := &j.slots[i]
 	s.started++
 	s.startAt = time.Time{}
-	if !j.usable(s.site) {
-		from := j.Sites[s.site]
-		s.site = j.pickHost()
-		if j.mayBeGang() && !j.hasJoined() && s.current != nil {
-			j.at(from).warn("restarting rank %d on host %s instead of %s, so that host has one more local rank", i, j.Sites[s.site], from)
-		}
-	}
 	c := &candidate{member: memberID(i, s.started), slot: i, rank: i, host: j.Sites[s.site], started: now, since: now, restarts: j.restarts + j.forgiven}
 	if j.hasJoined() {
-		c.settles = now.Add(settleIn)
+		c.settles, c.replaces = now.Add(settleIn), j.keeps
 	}
 	if old := s.current; old != nil {
 		c.rank = old.rank
@@ -33,15 +32,34 @@ func (j *Job) start(i int, now time.Time) {
 	}
 	s.current = c
 	j.members[c.member] = c
-	j.do(Start{Member: c.member, Slot: i, Attempt: j.attempt, Place: j.placeOf(i), Restarts: c.restarts, MaxRestarts: j.maxRestarts()})
+	j.do(Start{Member: c.member, Slot: i, Attempt: j.attempt, Place: place, Restarts: c.restarts, MaxRestarts: j.maxRestarts(), Spare: j.keeps, Warm: j.wantsWarm()})
 	if c.rank != i {
 		j.do(Label{c.member, c.rank})
+	}
+	j.labelSpares()
+}
+
+// rehome moves slot i to another host if its own is lost or draining.
+func (j *Job) rehome(i int) {
+	s := &j.slots[i]
+	if j.usable(s.site) {
+		return
+	}
+	from := j.Sites[s.site]
+	s.site = j.pickHost()
+	if j.mayBeGang() && !j.hasJoined() && s.current != nil {
+		j.at(from).warn("restarting rank %d on host %s instead of %s, so that host has one more local rank", i, j.Sites[s.site], from)
 	}
 }
 
 func (j *Job) startAll(now time.Time) {
-	for i := range j.slots {
-		j.start(i, now)
+	for i := range j.slots { // first, because each rank's environment describes where the others are
+		j.rehome(i)
+	}
+	j.gangHosts, j.launches = make([]string, len(j.slots)), 0
+	for i, place := range j.places() {
+		j.gangHosts[i] = place.Host
+		j.launch(i, place, now)
 	}
 }
 
@@ -73,6 +91,9 @@ func (j *Job) register(m rendezvous.Member, now time.Time) {
 		}, control.StatusUsage, now)
 		return
 	}
+	if m.KeepRanks && !j.hasJoined() && !j.keepRanks(c, now) {
+		return
+	}
 	m.Slot = c.slot // the launcher's slot is authoritative
 	if m.PID == 0 {
 		m.PID = c.pid
@@ -85,6 +106,9 @@ func (j *Job) register(m rendezvous.Member, now time.Time) {
 	case m.Gang:
 		j.counted = now
 	default:
+		if j.wantsWarm() { // spares take their place
+			j.do(EndWarm{})
+		}
 		j.joined = now
 	}
 	for _, other := range j.candidates() { // find ranks that exited before the program was known to use the worker API

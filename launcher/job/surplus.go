@@ -23,8 +23,9 @@ func (j *Job) giveBack(now time.Time) {
 	if !j.Joins || j.phase != training || j.gen.ID == 0 || !j.short.IsZero() {
 		return
 	}
+	room, used := j.room(), j.slotsInUse()
 	for site, host := range j.Sites {
-		s, surplus := j.hostAt(site), j.surplus(site)
+		s, surplus := j.hostAt(site), j.surplus(site, room, used[site])
 		switch {
 		case surplus == 0:
 			s.idle = time.Time{}
@@ -34,37 +35,53 @@ func (j *Job) giveBack(now time.Time) {
 		case surplus < j.Capacity[site]:
 			s.idle = time.Time{}
 			j.shrink(site, surplus)
+			room = j.room()
 			j.at(host).note("the job releases %s on host %s", words.Plural(surplus, "slot"), host)
 		default:
 			j.lost[site] = hasLeft
 			s.idle, s.lost, s.losses = time.Time{}, now, 0
 			j.endAgents(site)
+			room = j.room()
 			j.at(host).note("host %s has none of the job's ranks: its slots are free for others", host)
 		}
 	}
 }
 
-// surplus returns the number of slots on a host that the job holds but doesn't need.
-func (j *Job) surplus(site int) int {
+// slotUse describes how the job uses a host's slots.
+type slotUse struct {
+	taken    int  // slots that have a process, or are about to get one
+	occupied bool // as Job.occupied reports
+}
+
+// slotsInUse returns the use of each host's slots.
+func (j *Job) slotsInUse() []slotUse {
+	all := make([]slotUse, len(j.Sites))
+	for _, s := range j.slots {
+		occupied := s.current != nil && !(s.current.exited && s.current.drained)
+		if occupied || !s.retired {
+			all[s.site].taken++
+		}
+		all[s.site].occupied = all[s.site].occupied || occupied
+	}
+	return all
+}
+
+// surplus returns the number of slots on a host that the job holds but doesn't need. room is the result of Job.room.
+func (j *Job) surplus(site, room int, use slotUse) int {
 	if _, gone := j.lost[site]; gone || j.Sites[site] == j.Host {
 		return 0
 	}
-	spare, has := j.room()-max(j.top, j.NP)-j.Spares, j.Capacity[site]
-	if !j.occupied(site) {
+	spare, has := room-max(j.top, j.NP)-j.Spares, j.Capacity[site]
+	if !use.occupied {
 		if j.usable(site) && spare >= has || !j.usable(site) && j.hostAt(site).emptied {
 			return has
 		}
 		return 0
 	}
-	if j.Oversubscribe || j.drains() {
-		return 0
+	if n := min(has-use.taken, spare); n > 0 && !j.Oversubscribe && !j.drains() {
+		return n
 	}
-	for _, s := range j.slots {
-		if c := s.current; s.site == site && (!s.retired || c != nil && !(c.exited && c.drained)) {
-			has--
-		}
-	}
-	return max(min(has, spare), 0)
+	return 0
 }
 
 // shrink returns the given number of a host's slots to the cluster. It takes them from the job's newest agents on

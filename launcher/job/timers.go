@@ -11,9 +11,8 @@ import (
 // SIGKILL, or one outside its process group may hold its output pipes open.
 const DrainWithin = 2 * time.Second
 
-// Deadline returns when Handle must be called again, with a Tick if no other event occurs. The zero time means
-// never.
-func (j *Job) Deadline() time.Time {
+// nextTimer returns when the job's next timer expires, or the zero time if it has none.
+func (j *Job) nextTimer() time.Time {
 	first := time.Time{}
 	earlier := func(t time.Time) {
 		if t.After(j.handled) && (first.IsZero() || t.Before(first)) { // earlier deadlines have been handled as far as possible
@@ -66,6 +65,7 @@ func (j *Job) clock(now time.Time) {
 	for i := range j.slots {
 		switch s := &j.slots[i]; {
 		case !due(s.startAt) || j.phase != training:
+		case j.defersStarts():
 		case j.Joins && !j.elsewhere(-1):
 			s.retired, s.startAt = true, time.Time{} // until a host joins
 		default:

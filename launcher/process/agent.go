@@ -31,6 +31,9 @@ type Spec struct {
 	Dir    string   // working directory; "" means the agent's
 	Task   string   // on another host, digest of the control.Task that has the remaining fields
 	Stdin  *os.File // nil for empty input
+	// Warm applies to a Python script or module. The agent then keeps an interpreter that has imported the script's
+	// libraries, uses it for the next start of the same Rank, and reports each start with a job.Launched event.
+	Warm bool
 }
 
 // An Emitter receives whole lines of a rank's output, both raw and prefixed with the rank. It must not retain the
@@ -40,6 +43,12 @@ type Emitter func(stderr bool, rank int, raw, prefixed []byte)
 // drainAfterExit bounds how long output is read after a process group is gone: only a
 // process that has left the group can still hold the pipe.
 const drainAfterExit = time.Second
+
+// These are added to a process's oom_score_adj. The unit is a thousandth of the available memory.
+const (
+	rankOOMScoreAdj = 200
+	warmOOMScoreAdj = 1000 // losing a warm process costs no work
+)
 
 // An Agent starts, monitors and stops a job's worker processes (candidates) on one host. It takes orders and
 // reports events, so it can run in the launcher or in a separate process on another host.
@@ -59,6 +68,10 @@ type Agent struct {
 	running sync.WaitGroup
 	reaping sync.WaitGroup
 	reaped  chan struct{} // closed to stop reaping orphans
+	warm    warmPool
+
+	checking  sync.Once
+	noPackage error // the result of checkPackage
 
 	mu    sync.Mutex
 	procs map[string]*process
@@ -72,6 +85,8 @@ type process struct {
 	mu    sync.Mutex
 	gone  bool // reaped, so its PID may have been reused
 
+	exited chan struct{} // closed once it is reaped
+
 	interactive bool // it reads from a terminal
 
 	oomKills int64       // its cgroup's OOM kill count when it started
@@ -84,6 +99,7 @@ func NewAgent(secret []byte, emit Emitter, post func(job.Event)) *Agent {
 	a := &Agent{
 		secret: secret, emit: emit, post: post, memory: cgroup.OwnMemory(),
 		forks: make(chan func()), reaped: make(chan struct{}), procs: map[string]*process{},
+		warm: warmPool{byRank: map[int]*warm{}},
 	}
 	a.forking.Go(func() {
 		// The kernel sends the parent-death signal when the forking thread exits, not the process. So this thread
@@ -107,9 +123,19 @@ func (a *Agent) Adopt() {
 // Start starts a worker process. Its exit is reported by a job.Exited event, followed by job.Drained once its
 // output has been read.
 func (a *Agent) Start(o Spec) (pid int, err error) {
-	p, pipes, err := a.fork(o)
-	if err != nil {
+	if err := a.checkPackage(o); err != nil {
 		return 0, err
+	}
+	p, pipes := a.wake(o)
+	wasWarm := p != nil
+	if !wasWarm {
+		if p, pipes, err = a.fork(o); err != nil {
+			return 0, err
+		}
+		a.running.Go(p.wait)
+	}
+	if o.Warm {
+		a.running.Go(func() { a.keepWarm(o, p) })
 	}
 	a.mu.Lock()
 	a.procs[o.Member] = p
@@ -137,8 +163,11 @@ func (a *Agent) Start(o Spec) (pid int, err error) {
 		close(read)
 	})
 	a.running.Go(func() {
+		if o.Warm {
+			a.post(job.Launched{Member: o.Member, Warm: wasWarm})
+		}
 		stopWatching := a.watchFrozen(o.Member, p.cmd.Process.Pid)
-		p.reap()
+		<-p.exited
 		stopWatching()
 		end := a.ending(p)
 		end.LostPeer = lostPeer(end, w, read)
@@ -148,9 +177,7 @@ func (a *Agent) Start(o Spec) (pid int, err error) {
 			_ = r.SetReadDeadline(time.Now().Add(drainAfterExit)) // pipes support deadlines
 		}
 		<-read
-		for _, r := range pipes {
-			_ = r.Close() // read-only
-		}
+		closeAll(pipes...)
 		a.mu.Lock()
 		delete(a.procs, o.Member)
 		a.mu.Unlock()
@@ -159,24 +186,32 @@ func (a *Agent) Start(o Spec) (pid int, err error) {
 	return p.cmd.Process.Pid, nil
 }
 
-// fork starts the process and returns the read ends of its output pipes.
-func (a *Agent) fork(o Spec) (*process, []*os.File, error) {
-	var parentEnds, childEnds []*os.File
-	closeAll := func(files []*os.File) {
-		for _, f := range files {
-			_ = f.Close() // nothing was written that could be lost
-		}
+// wait reaps the process when it exits.
+func (p *process) wait() {
+	p.reap()
+	close(p.exited)
+}
+
+func closeAll(files ...*os.File) {
+	for _, f := range files {
+		_ = f.Close() // a pipe or a read-only file, so nothing can be lost
 	}
+}
+
+// fork starts the process and returns the read ends of its output pipes. The process inherits the extra files as
+// descriptors 4 and up.
+func (a *Agent) fork(o Spec, extra ...*os.File) (*process, []*os.File, error) {
+	var parentEnds, childEnds []*os.File
 	for range 3 { // standard output, standard error, secret
 		r, w, err := os.Pipe()
 		if err != nil {
-			closeAll(append(parentEnds, childEnds...))
+			closeAll(append(parentEnds, childEnds...)...)
 			return nil, nil, fmt.Errorf("pipe: %w: raise ulimit -n or lower -np", err)
 		}
 		parentEnds, childEnds = append(parentEnds, r), append(childEnds, w)
 	}
 	parentEnds[2], childEnds[2] = childEnds[2], parentEnds[2] // the secret flows the other way
-	defer func() { closeAll(childEnds) }()
+	defer closeAll(childEnds...)
 
 	cmd := exec.Command(o.Path, o.Args...)
 	if o.Held != "" {
@@ -184,19 +219,19 @@ func (a *Agent) fork(o Spec) (*process, []*os.File, error) {
 	}
 	cmd.Env, cmd.Dir = append(withDefaults(o.Env), control.SecretPipeVariable+"="+control.PipeID(int(childEnds[2].Fd()))), o.Dir
 	cmd.Stdout, cmd.Stderr = childEnds[0], childEnds[1]
-	cmd.ExtraFiles = []*os.File{childEnds[2]}
+	cmd.ExtraFiles = append([]*os.File{childEnds[2]}, extra...)
 	cmd.SysProcAttr = GroupOfItsOwn()
-	p := &process{cmd: cmd, interactive: connectInput(cmd, o.Stdin)}
+	p := &process{cmd: cmd, exited: make(chan struct{}), interactive: connectInput(cmd, o.Stdin)}
 	p.oomKills, _ = a.memory.Kills()
 	p.label.Store(int32(o.Rank))
 
 	started := make(chan error, 1)
 	a.forks <- func() { started <- cmd.Start() }
 	if err := <-started; err != nil {
-		closeAll(parentEnds)
+		closeAll(parentEnds...)
 		return nil, nil, startError(cmd.Path, o.Path, o.Dir, TooLong(err, cmd.Args, cmd.Env, stackLimit()))
 	}
-	raiseOOMScore(cmd.Process.Pid)
+	raiseOOMScore(cmd.Process.Pid, rankOOMScoreAdj)
 	_, err := parentEnds[2].Write(a.secret) // fits into the pipe's buffer, so it never blocks
 	bad := parentEnds[2].Close()
 	if err == nil {
@@ -251,6 +286,7 @@ func (a *Agent) Label(member string, rank int) {
 // Close kills the remaining processes and waits for them for at most bound. It returns the number that have not
 // exited.
 func (a *Agent) Close(bound time.Duration) int {
+	a.EndWarm()
 	a.mu.Lock()
 	left := make([]*process, 0, len(a.procs))
 	for _, p := range a.procs {

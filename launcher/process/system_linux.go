@@ -40,16 +40,21 @@ func Paused(pid int) bool {
 	return name >= 0 && strings.HasPrefix(string(data[name:]), ") T ")
 }
 
-// rankOOMScoreAdj is added to a rank's oom_score_adj. The unit is a thousandth of the available memory.
-const rankOOMScoreAdj = 200
+// residentPages returns the size of a process's resident memory, or 0 if it is unknown.
+func residentPages(pid int) int {
+	data, _ := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
+	var size, resident int
+	_, _ = fmt.Sscan(string(data), &size, &resident) // the process may have exited
+	return resident
+}
 
 // raiseOOMScore makes the OOM killer choose a rank rather than gorun, which can replace the rank. The kernel may
 // pick a second victim while the first is still exiting.
-func raiseOOMScore(pid int) {
+func raiseOOMScore(pid, by int) {
 	data, _ := os.ReadFile("/proc/self/oom_score_adj")
 	own, _ := strconv.Atoi(strings.TrimSpace(string(data)))
 	// This is best effort: it may not be permitted, or the rank may have exited.
-	_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid), []byte(strconv.Itoa(min(own+rankOOMScoreAdj, 1000))), 0)
+	_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid), []byte(strconv.Itoa(min(own+by, 1000))), 0)
 }
 
 // reap waits for the process to exit, and kills the rest of its group while the leader is still a zombie. Until the

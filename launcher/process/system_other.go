@@ -31,7 +31,10 @@ func StartedIgnoring(syscall.Signal) bool { return false }
 func Paused(int) bool { return false }
 
 // raiseOOMScore makes a rank the OOM killer's preferred victim on Linux. It does nothing on this system.
-func raiseOOMScore(int) {}
+func raiseOOMScore(_, _ int) {}
+
+// residentPages returns the size of a process's resident memory on Linux, and 0 on this system.
+func residentPages(int) int { return 0 }
 
 // adoptOrphans does nothing on this system, so processes that leave their group are not found.
 func adoptOrphans() error { return nil }

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import importlib
 
+from gorun import _standby
 from gorun._imports import after_import
 
 __all__ = ["register"]
@@ -22,3 +23,4 @@ def register() -> None:
 # Registration takes two steps, because gorun.distributed is only partly initialized if it is the first to import torch.
 after_import("gorun.distributed", lambda module: module.register())
 after_import("torch", lambda _: register())
+_standby.start()

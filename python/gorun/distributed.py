@@ -8,7 +8,7 @@ import inspect
 import os
 from datetime import timedelta
 from types import FrameType
-from typing import Any, Sequence
+from typing import Any, Callable, Sequence
 
 import torch
 import torch.distributed as dist
@@ -17,10 +17,10 @@ from torch._C import _distributed_c10d
 from torch.autograd import Variable
 
 from gorun import _nccl
-from gorun._backend import counting, moves, reductions, routing
+from gorun._backend import counting, moves, reductions, routing, selection
 from gorun._backend.callers import OLDER_TORCH, caller, is_backward, is_join, is_reducer, only_waits
 from gorun._backend.compiling import uncompiled
-from gorun._backend.library import ANYONE, Kind, refuse_forked
+from gorun._backend.library import ANYONE, Group, Kind, refuse_forked
 from gorun._backend.member import Member
 from gorun._backend.moves import Run
 from gorun._backend.profiling import profiled, profiling
@@ -40,6 +40,7 @@ def register() -> None:
         takes_devices = "devices" in inspect.signature(dist.Backend.register_backend).parameters
         dist.Backend.register_backend("gorun", _create, **({"devices": ["cpu", "cuda"]} if takes_devices else {}))
         rendezvous.install()
+        selection.install()
         if counting.counter:
             counting.counter.watch_torch()
 
@@ -77,10 +78,13 @@ class ProcessGroup(Member):
     def __init__(self, store: Any, rank: int, size: int, timeout: timedelta) -> None:
         super().__init__(store, rank, size, timeout)
         self._kept: collections.deque[Work] = collections.deque(maxlen=_KEPT)
+
+    def attach(self, group: Group, store: Callable[[], Any]) -> None:
+        super().attach(group, store)
         # Overlapping all-reduce with the backward pass helps only if there is a network to wait for or a spare core.
-        self._overlaps = self._group.hosts > 1 or size < len(os.sched_getaffinity(0))
+        self._overlaps = group.hosts > 1 or group.size < len(os.sched_getaffinity(0))
         if counting.counter:
-            counting.counter.watch_group(self._group)
+            counting.counter.watch_group(group)
 
     def _start(self, name: str, run: Run, opts: Any, outputs: Sequence[Tensor], inputs: Sequence[Tensor] = ()) -> Work:
         refuse_forked()

@@ -5,13 +5,12 @@ from __future__ import annotations
 import contextlib
 import functools
 import os
-import signal
 import sys
 import threading
 from collections.abc import Callable, Iterator
 from typing import Any, TypeVar
 
-from gorun._rank import binding
+from gorun._rank import binding, stopping
 from gorun._rank.binding import HorovodInternalError, HostsUpdatedInterrupt, UsageError
 from gorun._rank.codes import Kind
 from gorun._rank.job import Reason, job
@@ -95,18 +94,14 @@ def _running(state: State) -> Iterator[None]:
 
     job.steps.epoch = epoch  # this also keeps the state's snapshot memory alive
     job.elastic = state._running = True
-    heeds = threading.current_thread() is threading.main_thread() and signal.getsignal(signal.SIGTERM) == signal.SIG_DFL
-    if heeds:
-        signal.signal(signal.SIGTERM, _stop)
     try:
-        yield
+        with stopping.on_sigterm():
+            yield
     except SystemExit as error:
         job.exiting = bool(error.code) and not isinstance(error, binding.Stopped)
         raise
     finally:
         job.elastic = state._running = False
-        if heeds:
-            _unheed()
 
 
 @contextlib.contextmanager
@@ -130,16 +125,3 @@ def _reminded(name: str) -> Iterator[None]:
     finally:
         timer.cancel()
     remind()
-
-
-def _stop(*_: object) -> None:
-    """Make all ranks stop after the same step."""
-    binding.call("stop")
-
-
-def _unheed() -> None:
-    if signal.getsignal(signal.SIGTERM) is _stop:
-        signal.signal(signal.SIGTERM, signal.SIG_DFL)
-
-
-os.register_at_fork(after_in_child=_unheed)

@@ -3,6 +3,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,12 +62,21 @@ type Group struct {
 	messages *mailbox
 	end      sync.Once
 
+	life *lifetime  // a pointer, so that Group stays comparable
+	mu   sync.Mutex // guards mesh against Abort
+
 	joined   time.Time
 	begun    atomic.Int64 // start of the current operation, relative to joined; 0 for none
 	timeout  atomic.Int64 // a time.Duration
 	ticker   *time.Ticker
 	left     chan struct{}
 	watching sync.WaitGroup
+}
+
+// A lifetime is canceled by Abort, which ends a Join and closes the mesh.
+type lifetime struct {
+	ctx    context.Context
+	cancel context.CancelCauseFunc
 }
 
 // Open creates this process's endpoint of a group and starts listening for the other processes. Share [Group.Peer]
@@ -83,7 +93,10 @@ func Open(c Config) (*Group, error) {
 		return nil, errors.Join(err, inner.Close())
 	}
 	machine, _ := os.Hostname() // without a host name, the address is used
-	return &Group{c: c, fabric: fabric, peer: Peer{Host: transport.HostName(machine, c.Bind), Addr: fabric.Addr()}}, nil
+	g := &Group{c: c, fabric: fabric, peer: Peer{Host: transport.HostName(machine, c.Bind), Addr: fabric.Addr()}}
+	ctx, cancel := context.WithCancelCause(context.Background())
+	g.life = &lifetime{ctx, cancel}
+	return g, nil
 }
 
 // Peer returns the connection information to share with the other processes.
@@ -106,9 +119,8 @@ func (g *Group) Join(rank int, peers []Peer) error {
 		}
 		w.Hosts = append(w.Hosts, at)
 	}
-	ctx, giveUp := context.WithCancelCause(context.Background())
-	late := time.AfterFunc(g.c.Patience, func() { giveUp(fmt.Errorf("not all ranks joined within %v", g.c.Patience)) })
-	mesh, err := g.fabric.Mesh(ctx, 1, rank, all)
+	late := time.AfterFunc(g.c.Patience, func() { g.life.cancel(fmt.Errorf("not all ranks joined within %v", g.c.Patience)) })
+	mesh, err := g.fabric.Mesh(g.life.ctx, 1, rank, all)
 	late.Stop()
 	if err != nil {
 		return fmt.Errorf("connecting %d ranks: %w", len(peers), err)
@@ -117,10 +129,13 @@ func (g *Group) Join(rank int, peers []Peer) error {
 	if err == nil {
 		err = checkAlgorithm(g.c.Algorithm, mesh, len(peers))
 	}
-	if err != nil {
+	g.mu.Lock()
+	g.mesh = mesh
+	g.mu.Unlock()
+	if err = cmp.Or(context.Cause(g.life.ctx), err); err != nil {
 		return errors.Join(err, mesh.Close(err))
 	}
-	g.mesh, g.joined, g.left = mesh, time.Now(), make(chan struct{})
+	g.joined, g.left = time.Now(), make(chan struct{})
 	g.comm = collective.New(mesh, w, rank, collective.Options{Lanes: 1, Algorithm: g.c.Algorithm, Links: &links})
 	g.messages, g.ticker = newMailbox(mesh, rank, len(peers)), time.NewTicker(time.Hour)
 	g.SetPatience(g.c.Patience)
@@ -174,10 +189,16 @@ func (g *Group) Near() int {
 	return n
 }
 
-// Abort makes all operations and messages fail with cause, on all ranks. Any goroutine may call it after Join. The
-// group must still be closed.
+// Abort makes all operations and messages fail with cause, on all ranks. It also makes a Join fail, whether it is in
+// progress or comes later. Any goroutine may call it at any time. The group must still be closed.
 func (g *Group) Abort(cause error) {
-	_ = g.mesh.Close(cause) // the operations report it
+	g.life.cancel(cause)
+	g.mu.Lock()
+	mesh := g.mesh
+	g.mu.Unlock()
+	if mesh != nil {
+		_ = mesh.Close(cause) // the operations report it
+	}
 }
 
 // Close leaves the group. Pending messages fail.

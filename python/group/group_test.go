@@ -1,6 +1,7 @@
 package group
 
 import (
+	"errors"
 	"strings"
 	"sync"
 	"testing"
@@ -108,5 +109,30 @@ func TestJoinRefuses(t *testing.T) {
 		if err := g.Join(rank, []Peer{{Host: "elsewhere"}}); err == nil || !strings.Contains(err.Error(), "is not in the list") {
 			t.Errorf("rank %d of a list without it: %v", rank, err)
 		}
+	}
+}
+
+func TestAbortEndsAJoin(t *testing.T) {
+	cause := errors.New("a peer died")
+	for _, before := range []bool{true, false} {
+		g, err := Open(Config{Bind: "127.0.0.1", Patience: 20 * time.Second})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var aborts sync.WaitGroup
+		aborts.Go(func() { g.Abort(cause) })
+		if before {
+			aborts.Wait()
+		}
+		absent := Peer{Host: g.Peer().Host, Addr: "absent"} // higher ranks dial, so this address is never used
+		if err := g.Join(0, []Peer{g.Peer(), absent}); err == nil || !strings.Contains(err.Error(), cause.Error()) {
+			t.Errorf("Join: %v, want %v", err, cause)
+		}
+		aborts.Go(func() { g.Abort(cause) })
+		if err := g.Close(); err != nil {
+			t.Error(err)
+		}
+		g.Abort(cause)
+		aborts.Wait()
 	}
 }

@@ -22,7 +22,15 @@ import (
 // a JSON-encoded error that the caller must free with gorun_free.
 
 // self returns this process's Rank. The first call starts joining the job.
-var self = sync.OnceValue(rank.Start)
+var self = sync.OnceValue(func() *rank.Rank {
+	// A warm process (see launcher/process) gets these after it has started, so Go's copy of the environment lacks them.
+	for _, name := range []string{"GORUN_MEMBER", "MASTER_PORT"} {
+		if value, set := lookupEnv(name); set && os.Getenv(name) == "" {
+			_ = os.Setenv(name, value) // the name is valid
+		}
+	}
+	return rank.Start()
+})
 
 // shared holds the buffers returned by gorun_rank_alloc, by address.
 var shared sync.Map

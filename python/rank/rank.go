@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/collective/transport"
+	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/worker"
 )
 
@@ -138,6 +139,8 @@ const (
 	Failed                    // the program raised an error
 	Disagreed                 // the ranks called different operations
 	Misused                   // a usage error that would recur after a restart
+	Raised                    // the script raised an exception, which ends the job without restarts
+	RolledBack                // on all ranks: private state was lost, and the job must resume from its checkpoint
 )
 
 // Leave ends the program's participation in the current generation (a period with fixed membership). text describes
@@ -154,6 +157,11 @@ func (r *Rank) Leave(why Reason, text string) {
 		err = Disagreement(text)
 	case Misused:
 		err = worker.BadInput(errors.New(text))
+	case Raised:
+		err = control.Raised(text)
+	case RolledBack:
+		r.state.hold(0, nil)
+		err = cmp.Or(g.closeGroups(), error(control.StateLost(text)))
 	default:
 		err = errors.New(text)
 	}

@@ -21,18 +21,25 @@ type Stored struct {
 	Shape []int        `json:"shape"`
 	At    uintptr      `json:"at"`
 	Bytes int          `json:"bytes"`
+	// Owner is the rank whose private state the tensor is, or nil if the tensor is replicated. It is nil in
+	// News.Restored.
+	Owner *int `json:"owner,omitempty"`
 }
 
 // objects is the name of the tensor in which a snapshot of a Python program's state stores all of its non-tensor
 // values.
 const objects = "python.objects"
 
+// firstPrivate is the name of rank 0's private tensor, in a snapshot of a script whose ranks have private state.
+const firstPrivate = "rank0.state"
+
 // state holds the latest snapshot of the Python program's training state, and any tensors restored from a
 // checkpoint. The program owns the snapshot's memory.
 type state struct {
 	held  bool
 	steps int
-	table []byte // JSON table of the tensors, parsed only to write a checkpoint
+	table []byte   // JSON table of the tensors, parsed only to write a checkpoint
+	rows  []Stored // table, as Tensors last parsed it
 
 	restored []Stored
 	pins     runtime.Pinner // pins the memory of restored
@@ -60,6 +67,7 @@ func (s *state) Tensors() ([]worker.Tensor, error) {
 		return nil, worker.BadInput(errors.New("--checkpoint: gorun cannot access the values of a custom State: " +
 			"keep them in an ObjectState or a TorchState"))
 	}
+	s.rows = all
 	tensors := make([]worker.Tensor, len(all))
 	for i, t := range all {
 		data := unsafe.Slice((*byte)(unsafe.Add(nil, t.At)), t.Bytes)
@@ -68,15 +76,23 @@ func (s *state) Tensors() ([]worker.Tensor, error) {
 	return tensors, nil
 }
 
+// Owner returns the rank that owns tensor i of the last call to Tensors, or -1 if the tensor is replicated.
+func (s *state) Owner(i int) int {
+	if owner := s.rows[i].Owner; owner != nil {
+		return *owner
+	}
+	return -1
+}
+
 func (s *state) Restore(tensors []worker.Tensor) error {
-	if !slices.ContainsFunc(tensors, func(t worker.Tensor) bool { return t.Name == objects }) {
+	if !slices.ContainsFunc(tensors, func(t worker.Tensor) bool { return t.Name == objects || t.Name == firstPrivate }) {
 		return fmt.Errorf("%w: it was not written by a Python program: give each program its own directory", checkpoint.ErrMismatch)
 	}
 	s.release()
 	for _, t := range tensors {
 		at := unsafe.SliceData(t.Data.Bytes)
 		s.pins.Pin(at)
-		s.restored = append(s.restored, Stored{t.Name, t.Data.Type, t.Shape, uintptr(unsafe.Pointer(at)), len(t.Data.Bytes)})
+		s.restored = append(s.restored, Stored{t.Name, t.Data.Type, t.Shape, uintptr(unsafe.Pointer(at)), len(t.Data.Bytes), nil})
 	}
 	return nil
 }

@@ -55,6 +55,43 @@ func Hold(addr string, n int) (release func(), ports []int, err error) {
 	return release, ports, nil
 }
 
+// Block returns the first of n consecutive ports on addr that are not in use, or 0 if it finds none. Like Hold, it
+// avoids the ephemeral range if it can.
+func Block(addr string, n int) int {
+	spans := without(open, ephemeralRange())
+	for tries := range 100 {
+		if tries == 50 {
+			spans = open
+		}
+		if first := pick(starts(spans, n)); first != 0 && allFree(addr, span{first, first + n - 1}) {
+			return first
+		}
+	}
+	return 0
+}
+
+// starts returns the ports at which n consecutive ports of spans can start.
+func starts(spans []span, n int) (left []span) {
+	for _, s := range spans {
+		if s.last -= n - 1; s.first <= s.last {
+			left = append(left, s)
+		}
+	}
+	return left
+}
+
+// allFree reports whether a program could listen on each port of s.
+func allFree(addr string, s span) bool {
+	for port := s.first; port <= s.last; port++ {
+		l, err := net.Listen("tcp", net.JoinHostPort(addr, strconv.Itoa(port)))
+		if err != nil {
+			return false
+		}
+		_ = l.Close() // no connections were accepted
+	}
+	return true
+}
+
 // ephemeralRange returns the system's ephemeral port range.
 func ephemeralRange() span {
 	s := span{32768, 65535} // covers the default range of every system

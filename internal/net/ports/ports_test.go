@@ -41,6 +41,24 @@ func TestFree(t *testing.T) {
 	}
 }
 
+func TestBlock(t *testing.T) {
+	first := Block("127.0.0.1", 50)
+	if first < 10000 {
+		t.Fatalf("first port %d, want 10000 or more", first)
+	}
+	l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(first+49)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	if allFree("127.0.0.1", span{first, first + 49}) {
+		t.Error("a range whose last port is in use counts as free")
+	}
+	if got := Block("127.0.0.1", 40000); got != 0 {
+		t.Errorf("40000 ports from %d, want none", got)
+	}
+}
+
 func TestSpans(t *testing.T) {
 	for taken, want := range map[span][]span{
 		{32768, 60999}: {{10000, 29999}, {60999 + 1, 65535}},

@@ -178,7 +178,7 @@ func (r Report) batchNote(wantWeak bool) string {
 	switch {
 	case r.Unit != "samples":
 		return "The program reports no samples, so each rank's batch is assumed to stay the same; " +
-			"in Python, call hvd.report(samples=N)."
+			"with Horovod's API, call hvd.report(samples=N)."
 	case r.Scaling == weak && !wantWeak:
 		return "The program chooses a batch per rank, so this is weak scaling even without --weak."
 	case r.Scaling == strong && wantWeak:

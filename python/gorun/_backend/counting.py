@@ -1,8 +1,7 @@
-"""Report the steps of a torch.distributed program to the launcher, if the job has a step limit."""
+"""Measure the steps of a torch.distributed program, and report them to the launcher if the job has a step limit."""
 
 from __future__ import annotations
 
-import functools
 import multiprocessing
 import os
 import sys
@@ -17,21 +16,11 @@ from torch.optim import Optimizer
 
 from gorun._backend.library import Group, Kind
 from gorun._backend.work import Work
+from gorun._patch import wrap
 from gorun._rank.binding import Stopped
 from gorun._rank.job import job
 
 _LEAVE_SECONDS = 30  # time allowed for telling the launcher that the limit was reached
-
-
-def _wrap(owner: Any, name: str, around: Callable[..., Any]) -> None:
-    """Replace a method with a wrapper that calls ``around`` with the original method and the arguments."""
-    inner = getattr(owner, name)
-
-    @functools.wraps(inner)
-    def outer(*args: Any, **kwargs: Any) -> Any:
-        return around(inner, *args, **kwargs)
-
-    setattr(owner, name, outer)
 
 
 def _hook_optimizers(before: Callable[[Optimizer], None], after: Callable[[Optimizer], None]) -> None:
@@ -50,10 +39,10 @@ def _hook_optimizers(before: Callable[[Optimizer], None], after: Callable[[Optim
 
     def hook(inner: Callable[..., None], optimizer: Optimizer) -> None:
         if not getattr(type(optimizer).step, "hooked", False):
-            _wrap(type(optimizer), "step", step)
+            wrap(type(optimizer), "step", step)
         inner(optimizer)
 
-    _wrap(Optimizer, "_hook_for_profile", hook)  # torch 1 wraps each class's step here, once
+    wrap(Optimizer, "_hook_for_profile", hook)  # torch 1 wraps each class's step here, once
 
 
 def _tensors(value: Any) -> Iterator[Tensor]:
@@ -71,7 +60,8 @@ class Counter:
     Optimizers are identified by their first parameter, so a recreated optimizer counts as the same one.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, ends_steps: bool) -> None:
+        self.ends_steps = ends_steps  # if false, the steps are only measured
         self._trainer: tuple[int, int] | None = None  # the process and thread that created the first group
         self._stepping: Optimizer | None = None  # the outermost optimizer whose step is running
         self._began = 0  # when that step began; 0 if a closure has run the model since
@@ -88,18 +78,18 @@ class Counter:
         from torch.distributed.algorithms.join import Join
 
         _hook_optimizers(self._before_step, self._after_step)
-        _wrap(torch.nn.parallel.DistributedDataParallel, "forward", self._forward)
-        _wrap(Join, "notify_join_context", self._notify_join)
-        _wrap(Join, "__exit__", self._exit_join)
-        _wrap(Work, "ends_within", self._timed)
+        wrap(torch.nn.parallel.DistributedDataParallel, "forward", self._forward)
+        wrap(Join, "notify_join_context", self._notify_join)
+        wrap(Join, "__exit__", self._exit_join)
+        wrap(Work, "ends_within", self._timed)
 
     def watch_group(self, group: Group) -> None:
         """Count the time that a group's operations block the training thread as communication time."""
         # A child process of a rank inherits its environment, but is not a rank of the job.
         if not self._trainer and not multiprocessing.parent_process() and os.environ.get("TORCHELASTIC_RUN_ID") == os.environ.get("GORUN_TORCH_RUN_ID"):
             self._trainer = os.getpid(), threading.get_ident()
-        _wrap(group, "do", self._do)
-        _wrap(group, "exchange", self._timed)
+        wrap(group, "do", self._do)
+        wrap(group, "exchange", self._timed)
 
     def _counts(self) -> bool:
         # A program that imports the Horovod API reports its steps through that API.
@@ -171,6 +161,8 @@ class Counter:
     def _end_step(self) -> None:
         if not self._knows_samples:
             job.steps.coming.samples = 0
+        if not self.ends_steps:
+            return
         job.init_in_gang()
         job.steps.applied()
         try:
@@ -181,4 +173,13 @@ class Counter:
             raise SystemExit(0) from None
 
 
-counter = Counter() if "GORUN_JOB" in os.environ and os.environ.get("GORUN_MAX_STEPS", "0") != "0" else None
+counter = Counter(ends_steps=True) if "GORUN_JOB" in os.environ and os.environ.get("GORUN_MAX_STEPS", "0") != "0" else None
+
+
+def start() -> Counter:
+    """Return the counter. If the job has no step limit, create one that only measures."""
+    global counter
+    if not counter:
+        counter = Counter(ends_steps=False)
+        counter.watch_torch()
+    return counter

@@ -109,6 +109,8 @@ class Group:
     Only one thread at a time may call ``do`` and ``exchange``. Any thread may call the other methods.
     """
 
+    on_host = False  # tensors on GPUs go through host memory too, instead of through NCCL
+
     def __init__(self, rank: int, size: int, key: str, towards: str, seconds: float, key_only: bool) -> None:
         """Open a group.
 

@@ -10,7 +10,7 @@ import sys
 import threading
 import weakref
 from datetime import timedelta
-from typing import Any
+from typing import Any, Callable
 
 import torch
 import torch.distributed as dist
@@ -23,18 +23,23 @@ from gorun._backend.messages import Mailbox
 _lines: dict[Group, Line] = {}  # of the groups that this process is in
 
 
-def _towards(store: Any) -> str:
+def _towards(store: Any, spans_jobs: bool) -> str:
     """Return HOST:PORT of a machine that all ranks can reach. This rank listens on the interface that routes there."""
     while hasattr(store, "underlying_store"):
         store = store.underlying_store
-    host = os.environ.get("MASTER_ADDR") or str(getattr(store, "host", "127.0.0.1"))
+    host = (not spans_jobs and os.environ.get("MASTER_ADDR")) or str(getattr(store, "host", "127.0.0.1"))
     return f"[{host.strip('[]')}]:1" if ":" in host else f"{host}:1"
 
 
-def _join(store: Any, prefix: str, rank: int, size: int, seconds: float, key_only: bool = False) -> Group:
+def join(store: Any, prefix: str, rank: int, size: int, seconds: float, spans_jobs: bool) -> Group:
+    """Connect to the other ranks of a new group, whose addresses are exchanged through ``store``."""
+    return _join(store, prefix, rank, size, seconds, spans_jobs=spans_jobs)
+
+
+def _join(store: Any, prefix: str, rank: int, size: int, seconds: float, key_only: bool = False, spans_jobs: bool = False) -> Group:
     if rank == 0:
         store.set(f"{prefix} key", secrets.token_hex(32))
-    group = Group(rank, size, store.get(f"{prefix} key").decode(), _towards(store), seconds, key_only)
+    group = Group(rank, size, store.get(f"{prefix} key").decode(), _towards(store, spans_jobs), seconds, key_only or spans_jobs)
     try:
         store.set(f"{prefix} peer {rank}", json.dumps(group.peer))
         peers = [json.loads(store.get(f"{prefix} peer {r}")) for r in range(size)]
@@ -85,6 +90,8 @@ class Member(dist.ProcessGroup):  # type: ignore[misc]
     supports_coalescing = False
     supports_splitting = False
 
+    _spans_jobs = False  # whether the ranks were launched separately, and so share neither a secret nor MASTER_ADDR
+
     def __init__(self, store: Any, rank: int, size: int, timeout: timedelta) -> None:
         super().__init__(rank, size)
         self._store, self._name, self._description = store, "", ""
@@ -92,7 +99,11 @@ class Member(dist.ProcessGroup):  # type: ignore[misc]
         refuse_forked()
         # A store may outlive a group and be reused by another group of the same name, as torchrun's is.
         self._prefix = f"gorun {store.add('gorun groups', 0)}"
-        self._group = _join(store, self._prefix, rank, size, timeout.total_seconds())
+        self.attach(join(store, self._prefix, rank, size, timeout.total_seconds(), self._spans_jobs), lambda: store)
+
+    def attach(self, group: Group, store: Callable[[], Any]) -> None:
+        """Use the connections of ``group``. ``store`` returns a store through which its ranks can make more."""
+        self._group = group
         self._line = _lines[self._group] = Line()
         self._mailbox = Mailbox(self._group)
         # Leave cleanly at exit. Otherwise, ranks that are still in the last operation would consider this one lost.
@@ -102,12 +113,20 @@ class Member(dist.ProcessGroup):  # type: ignore[misc]
 
     def shutdown(self) -> None:
         """Leave the group after all started collectives have completed."""
+        self.detach()
+
+    def detach(self) -> None:
+        """Close the connections, once all started collectives have completed or failed."""
         self._end()
+
+    def abort_devices(self) -> None:
+        """Make the operations that run on GPUs fail."""
 
     def abort(self) -> None:
         """Leave the group immediately. Operations fail on all ranks."""
+        self.abort_devices()
         self._group.abort(f"rank {self._group.rank} aborted the process group")
-        self._end()
+        self.detach()
 
     def set_timeout(self, timeout: timedelta) -> None:
         self._group.set_timeout(timeout.total_seconds())

@@ -10,7 +10,7 @@ import torch.distributed as dist
 
 from gorun import _nccl
 from gorun._backend.compiling import uncompiled
-from gorun._backend.library import refuse_forked
+from gorun._backend.library import Group, refuse_forked
 from gorun._backend.member import Member
 
 # Sends and receives are not routed. Those of a batch would deadlock in NCCL, because torch groups them only in C++.
@@ -28,16 +28,17 @@ def _first(value: Any) -> Any:
 class Routes(Member):
     """Creates the NCCL group at the first collective that needs it, and shuts it down with the process group."""
 
-    def __init__(self, store: Any, rank: int, size: int, timeout: timedelta) -> None:
-        super().__init__(store, rank, size, timeout)
+    def attach(self, group: Group, store: Callable[[], Any]) -> None:
+        super().attach(group, store)
         self._nccl: Any = None
+        self._nccl_store = store
         self._connecting = threading.Lock()
 
     def _connected(self, device: Any) -> Any:
         refuse_forked()
         with self._connecting:
             if self._nccl is None:
-                store, group = dist.PrefixStore(self._prefix + " nccl", self._store), self._group
+                store, group = dist.PrefixStore(f"{self._prefix} nccl {self._name}", self._nccl_store()), self._group
                 self._nccl = _nccl.connect(store, group.rank, group.size, timedelta(seconds=group.seconds), device)
             return self._nccl
 
@@ -46,16 +47,15 @@ class Routes(Member):
             self._nccl.shutdown()
         super().shutdown()
 
-    def abort(self) -> None:
+    def abort_devices(self) -> None:
         if self._nccl is not None:
             self._nccl.abort()
-        super().abort()
 
 
 def _route(own: Callable[..., Any], name: str) -> Callable[..., Any]:
     def routed(self: Routes, *args: Any, **kwargs: Any) -> Any:
         first = _first(args)
-        if not _nccl.takes(first):
+        if not _nccl.takes(first) or self._group.on_host:
             return own(self, *args, **kwargs)
         self._sequence += 1
         return getattr(self._connected(first.device), name)(*args, **kwargs)

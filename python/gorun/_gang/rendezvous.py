@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import os
+import socket
 import sys
 import time
 from datetime import timedelta
@@ -16,6 +17,7 @@ from gorun._gang import server, watchdog
 
 _BRIEFLY = timedelta(seconds=10)
 _ARRIVAL_SECONDS = 30
+_SERVER_SECONDS = 1
 
 _held: dict[int, Any] = {}  # by process ID: a connection that keeps the server alive between process groups
 
@@ -23,7 +25,8 @@ _held: dict[int, Any] = {}  # by process ID: a connection that keeps the server 
 def install() -> None:
     """Take over creation of the store at the port that gorun chose. Other stores are unaffected."""
     module: Any = sys.modules.get("torch.distributed.rendezvous")
-    if "GORUN_TORCH_PORT" in os.environ and hasattr(module, "_create_c10d_store") and os.path.isdir("/proc/self/fd"):
+    # This must not look up the port, which a warm process only learns at the restart.
+    if "GORUN_TORCH_RUN_ID" in os.environ and hasattr(module, "_create_c10d_store") and os.path.isdir("/proc/self/fd"):
         module._create_c10d_store = functools.partial(_create, module._create_c10d_store)
 
 
@@ -34,6 +37,8 @@ def _create(torchs: Callable[..., Any], host: str, port: int, rank: int, size: i
     if rank == 0 and first and not _serve(host, port, timeout):
         store = torchs(host, port, rank, size, timeout, *more, **named)  # torch reports what is wrong with the port
     else:
+        if rank != 0 and first:
+            _await_server(host, port)
         store = dist.TCPStore(host, port, size, False, timeout)
     if first:
         _held[os.getpid()] = own = dist.PrefixStore("gorun", dist.TCPStore(host, port, size, False, _BRIEFLY))
@@ -61,6 +66,16 @@ def _serve(host: str, port: int, timeout: timedelta) -> bool:
     with contextlib.suppress(RuntimeError):
         return bool(dist.TCPStore(host, port, 1, False, _BRIEFLY).add(mark, 0))
     return False
+
+
+def _await_server(host: str, port: int) -> None:
+    """Wait briefly for rank 0 to listen. If torch finds the port closed, it sleeps for half a second or more."""
+    deadline = time.monotonic() + _SERVER_SECONDS
+    with contextlib.suppress(OSError):  # torch reports it
+        while time.monotonic() < deadline:
+            with contextlib.suppress(ConnectionRefusedError), socket.create_connection((host, port), _SERVER_SECONDS):
+                return
+            time.sleep(0.01)
 
 
 def _await_ranks(store: Any, key: str, size: int) -> None:

@@ -26,6 +26,8 @@ class Reason(enum.IntEnum):
     FAILED = 2
     DISAGREED = 3
     MISUSED = 4
+    RAISED = 5
+    ROLLED_BACK = 6
 
 
 class Job:
@@ -55,7 +57,7 @@ class Job:
         if not self._place:
             self._place, self._pid = environment.promised(os.environ), os.getpid()
             binding.function("next")  # report a missing library immediately
-            atexit.register(self._exit)
+            atexit.register(self.exit)
         self.initialized = True
 
     def init_in_gang(self) -> None:
@@ -157,7 +159,7 @@ class Job:
             print("gorun: " + end["error"], file=sys.stderr)
         return int(end["status"])
 
-    def _exit(self) -> None:
+    def exit(self) -> None:
         """Report how the program exited, and wait until all ranks have exited."""
         error = _uncaught()
         if self.forked or not self._teams or self.exiting or isinstance(error, KeyboardInterrupt):
@@ -180,7 +182,11 @@ class Job:
             return
         reasons: dict[type, Reason] = {HorovodInternalError: Reason.INTERRUPTED, MismatchError: Reason.DISAGREED, UsageError: Reason.MISUSED}
         why = reasons.get(type(error), Reason.FAILED)
-        self.leave(why, f"{type(error).__name__}: {error}".removesuffix(": ") if why == Reason.FAILED else str(error))
+        self.fail(why, f"{type(error).__name__}: {error}".removesuffix(": ") if why == Reason.FAILED else str(error))
+
+    def fail(self, why: Reason, text: str) -> None:
+        """Leave the job because of an error, and wait until the launcher has been told."""
+        self.leave(why, text)
         self._ended = True
         self._next()
 

@@ -124,6 +124,8 @@ class Snapshot:
 def read(table: list[dict[str, Any]]) -> dict[str, Any]:
     """Return the values of a checkpoint that the library has read."""
     rows = {row["name"]: row for row in table}
+    if _OBJECTS not in rows:
+        raise binding.UsageError("the checkpoint was written by a program that does not use hvd.elastic.run: give each program its own directory")
 
     def array(slot: Slot) -> Array:
         x, row = slot.new(), rows[slot.name]

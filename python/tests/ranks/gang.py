@@ -5,14 +5,19 @@ import sys
 import time
 from datetime import timedelta
 
+from gorun._standby import environ
+
 rank = int(os.environ["RANK"])
 if rank == 1:
     os.dup2(os.open("log", os.O_WRONLY | os.O_CREAT), 3)
 
+looked_up = []
+environ.withhold(lambda: looked_up.append(True), ["GORUN_MEMBER", "GORUN_TORCH_PORT", "MASTER_PORT", "TORCHELASTIC_RESTART_COUNT"])
+
 import torch  # noqa: E402
 import torch.distributed as dist  # noqa: E402
 
-import gorun  # noqa: E402, F401
+assert not looked_up, "a warm process would wait for the restart in the middle of its imports"
 
 
 def hang():

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"runtime"
 	"strconv"
@@ -147,9 +148,13 @@ func train(ctx context.Context) error {
 						return err
 					}
 				case "stop":
+					// The signal may go to another thread, and this one keeps running until that thread is scheduled.
+					continued := make(chan os.Signal, 1)
+					signal.Notify(continued, syscall.SIGCONT)
 					if err := syscall.Kill(os.Getpid(), syscall.SIGSTOP); err != nil {
 						return err
 					}
+					<-continued
 				case "flip":
 					model.Params()[0].Data.Bytes[2] ^= 0x40
 				case "memory":

@@ -23,7 +23,7 @@ func addJobFlags(env *cli.Env, root *cobra.Command) {
 	f.IntVar(&o.MinNP, "min-np", 0, "shrink to as few as `N` ranks if hosts are lost (default: -np)")
 	f.IntVar(&o.MaxNP, "max-np", 0, "grow to up to `N` ranks as slots become free (default: -np)")
 	cmdline.DurationVar(f, &o.ElasticTimeout, "elastic-timeout", launcher.DefaultElasticTimeout, "`TIME` to wait for hosts when the job is below --min-np")
-	f.IntVar(&o.Spares, "spares", 0, "keep `N` spare processes ready to replace failed ranks")
+	f.IntVar(&o.Spares, "spares", 0, "keep `N` spare processes ready to replace failed ranks; a Python gang gets one for each rank")
 	f.StringVar(&o.Checkpoint.Dir, "checkpoint", "", "save checkpoints to `DIR`, s3://, gs:// or az://")
 	f.Var(intervalValue{&o.Checkpoint, &o.EverySet}, "checkpoint-every", "save every `STEPS` or time (10m); 0: at the end")
 	f.IntVar(&o.Checkpoint.Keep, "checkpoint-keep", launcher.DefaultKeep, "keep the newest `N` checkpoints")
@@ -50,6 +50,7 @@ func addJobFlags(env *cli.Env, root *cobra.Command) {
 	f.StringVar(&o.Bind, "bind", launcher.DefaultBind, "listen on this `IP`")
 	f.StringVar(&o.Transport, "transport", "", "`TRANSPORT` between ranks on the same host: auto, shm or tcp")
 	f.StringVar(&o.Algorithm, "algorithm", "", "all-reduce algorithm `NAME`: auto, ring, tree, …")
+	f.StringVar(&o.Backend, "backend", "", "torch.distributed `BACKEND`: gorun, or script for the one that the script asks for")
 	f.BoolVar(&o.Encrypt, "encrypt", false, "encrypt TCP traffic between ranks")
 	f.BoolVar(&o.Deterministic, "deterministic", false, "disable auto-tuning that could change floating-point rounding")
 	f.StringVar(&o.Device, "device", "", "compute on `DEVICE`: auto, cpu, cuda or cuda:N")
@@ -70,6 +71,7 @@ func addJobFlags(env *cli.Env, root *cobra.Command) {
 		"discovery-script", "nic", "spread", "checkpoint-keep", "checkpoint-keep-for", "deterministic", "start-timeout",
 		"stall", "evict-slow", "min-np", "max-np", "elastic-timeout", "spares", "grace", "bind", "transport", "on-nan",
 		"verify-every", "flight", "profile", "device", "threads", "scale-batch", "max-steps", "algorithm", "log-format", "log-level",
+		"backend",
 	} {
 		_ = f.MarkHidden(rare) // the flags exist
 	}
@@ -82,6 +84,7 @@ func completeJobFlags(root *cobra.Command) {
 	}
 	_ = root.RegisterFlagCompletionFunc("transport", cobra.FixedCompletions(launcher.Transports(), cobra.ShellCompDirectiveNoFileComp))
 	_ = root.RegisterFlagCompletionFunc("algorithm", cobra.FixedCompletions(launcher.Algorithms(), cobra.ShellCompDirectiveNoFileComp))
+	_ = root.RegisterFlagCompletionFunc("backend", cobra.FixedCompletions(launcher.Backends(), cobra.ShellCompDirectiveNoFileComp))
 	_ = root.RegisterFlagCompletionFunc("device", cobra.FixedCompletions(control.Devices()[:3], cobra.ShellCompDirectiveNoFileComp))
 	_ = root.RegisterFlagCompletionFunc("log-format", cobra.FixedCompletions(logs.Formats(), cobra.ShellCompDirectiveNoFileComp))
 	_ = root.RegisterFlagCompletionFunc("log-level", cobra.FixedCompletions(logs.Levels(), cobra.ShellCompDirectiveNoFileComp))

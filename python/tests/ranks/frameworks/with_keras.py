@@ -18,9 +18,14 @@ Y = np.random.default_rng(1).normal(size=(16, 1)).astype("float32")
 attempts = 0
 
 
-def network(optimizer: Any, start: float) -> Any:
+def network(optimizer: Any, start: float, one_hot: bool = False) -> Any:
     fill = keras.initializers.Constant(start + 0.5)
-    model = keras.Sequential([keras.Input((), dtype="int32"), keras.layers.Embedding(5, 1, fill), keras.layers.Dense(1, kernel_initializer=fill)])
+    table = (
+        [keras.Input((5,)), keras.layers.Dense(1, use_bias=False, kernel_initializer=fill)]
+        if one_hot
+        else [keras.Input((), dtype="int32"), keras.layers.Embedding(5, 1, fill)]
+    )
+    model = keras.Sequential([*table, keras.layers.Dense(1, kernel_initializer=fill)])
     model.compile(optimizer, "mse")
     return model
 
@@ -53,8 +58,9 @@ def train(state: hvd.elastic.KerasState) -> None:
 
 
 def same_as_one_rank(recovered: Any) -> None:
-    alone = network(sgd(), 0)
-    want = alone.fit(X, Y, batch_size=4, epochs=2, shuffle=False, verbose=0).history
+    # The reference has dense gradients, because Keras takes the norm of a sparse gradient without first adding up repeated rows.
+    alone = network(sgd(), 0, one_hot=True)
+    want = alone.fit(np.eye(5, dtype="float32")[X], Y, batch_size=4, epochs=2, shuffle=False, verbose=0).history
 
     path = f"{hvd.rank()}.keras"
     network(hvd.DistributedOptimizer(sgd()), hvd.rank()).save(path)

@@ -4,7 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -45,6 +45,21 @@ func TestCommandReference(t *testing.T) {
 	}
 }
 
+// Help describes a default that depends on the machine in words, such as "one per core".
+func TestHelpIgnoresCoresAndEnvironment(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	first := commandReference(newRoot(cli.NewEnv()))
+	runtime.GOMAXPROCS(128)
+	for _, name := range []string{"HOME", "TMPDIR", "USER", "XDG_CACHE_HOME", "XDG_CONFIG_HOME", "XDG_RUNTIME_DIR", "XDG_STATE_HOME"} {
+		t.Setenv(name, "/elsewhere")
+	}
+	for line := range strings.Lines(commandReference(newRoot(cli.NewEnv()))) {
+		if !strings.Contains(first, line) {
+			t.Errorf("this line of the help depends on the machine: %s", line)
+		}
+	}
+}
+
 func commandReference(root *cobra.Command) string {
 	root.Flags().VisitAll(func(f *pflag.Flag) { f.Hidden = false }) // as in --help-all
 	commands := visibleCommands(root)
@@ -67,9 +82,7 @@ func commandReference(root *cobra.Command) string {
 	page.WriteString("\n## Flags of other launchers\n\n" +
 		"gorun recognizes these flags of torchrun, horovodrun, mpirun and others. It translates them where it can, " +
 		"and otherwise exits with the advice in the last column.\n\n" + foreignFlagTable())
-
-	// The default number of ranks depends on the machine.
-	return regexp.MustCompile(`(core), \d+\)`).ReplaceAllString(page.String(), "$1)")
+	return page.String()
 }
 
 func visibleCommands(c *cobra.Command) []*cobra.Command {

@@ -50,6 +50,12 @@ any running agent to --join. All agents share a key, which the first creates.`,
 			if job {
 				return runJobAgent(env, keyFile)
 			}
+			if !cmd.Flags().Changed("slots") {
+				o.Slots = launcher.Processors()
+			}
+			if !cmd.Flags().Changed("name") {
+				o.Name, _ = os.Hostname() // an empty name is refused later
+			}
 			o.Labels = map[string]string{}
 			for _, l := range labels {
 				name, value, err := cluster.ParseLabel(l)
@@ -78,13 +84,12 @@ any running agent to --join. All agents share a key, which the first creates.`,
 			return runAgent(env, cmd, o, keyFile)
 		},
 	}
-	host, _ := os.Hostname()
 	f := cmd.Flags()
 	f.SortFlags = false
 	f.StringSliceVar(&o.Join, "join", nil, "join through the agents at `HOST[:PORT],...`; only one needs to respond")
-	f.IntVar(&o.Slots, "slots", launcher.Processors(), "offer `N` slots, each of which runs one rank")
+	f.IntVar(&o.Slots, "slots", 0, "offer `N` slots, each of which runs one rank (default: one per core)")
 	f.StringArrayVar(&labels, "label", nil, "label this host with `NAME=VALUE`; may be repeated")
-	f.StringVar(&o.Name, "name", host, "this host's `NAME`, unique in the cluster")
+	f.StringVar(&o.Name, "name", "", "this host's `NAME`, unique in the cluster (default: the host name)")
 	f.StringVar(&o.Bind, "bind", "", "listen on this `IP` (default: the address that routes to the other agents)")
 	f.IntVar(&o.Port, "port", cluster.DefaultPort, "gossip on port `P` (UDP and TCP) and accept requests on P+1 (TCP); 0 picks free ports")
 	cmdline.DurationVar(f, &o.LeaveBound, "grace", 0, "`TIME` for ranks to leave this host when the agent is stopped (default 15s)")

@@ -1,8 +1,6 @@
 package runcmd
 
 import (
-	"fmt"
-
 	"github.com/spf13/cobra"
 
 	"github.com/gorun-ml/gorun/internal/control"
@@ -18,7 +16,7 @@ func addJobFlags(env *cli.Env, root *cobra.Command) {
 	f := root.Flags()
 	f.SetInterspersed(false)
 	f.SortFlags = false
-	f.StringVarP(&env.Ranks, "np", "n", "", fmt.Sprintf("`N` ranks; also -np (default: one per core, %d)", launcher.Processors()))
+	f.StringVarP(&env.Ranks, "np", "n", "", "`N` ranks; also -np (default: one per core)")
 	f.IntVar(&o.Restarts, "restarts", launcher.DefaultRestarts, "restart failed ranks up to `N` times")
 	f.IntVar(&o.MinNP, "min-np", 0, "shrink to as few as `N` ranks if hosts are lost (default: -np)")
 	f.IntVar(&o.MaxNP, "max-np", 0, "grow to up to `N` ranks as slots become free (default: -np)")

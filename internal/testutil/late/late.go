@@ -1,11 +1,24 @@
-// Package late measures scheduling delay for tests. Tests add it to their latency bounds, so that they do not fail
-// on a busy machine.
+// Package late keeps latency bounds from failing tests on a busy machine. Short tests check only that an event
+// happens. Other tests check the bound too, and add the measured scheduling delay to it.
 package late
 
 import (
 	"sync"
+	"testing"
 	"time"
 )
+
+// hangTimeout is how long a short test waits for an event that takes at most seconds on an idle machine.
+const hangTimeout = 2 * time.Minute
+
+// Bound returns the time that a test allows for an event that should take at most d. That is d, or with -short, a
+// timeout that only a hang exceeds.
+func Bound(d time.Duration) time.Duration {
+	if testing.Short() {
+		return max(d, hangTimeout)
+	}
+	return d
+}
 
 // every is the sampling interval.
 const every = 2 * time.Millisecond

@@ -16,3 +16,16 @@ func TestAPunctualMachine(t *testing.T) {
 		}
 	})
 }
+
+func TestBound(t *testing.T) {
+	want := time.Second
+	if testing.Short() {
+		want = hangTimeout
+	}
+	if got := Bound(time.Second); got != want {
+		t.Errorf("Bound(1s) = %v, want %v", got, want)
+	}
+	if got := Bound(time.Hour); got != time.Hour {
+		t.Errorf("Bound(1h) = %v, want 1h", got)
+	}
+}

@@ -71,7 +71,7 @@ func resolve(ctx context.Context, program string) (target, error) {
 		return target{}, words.Refuse("%s: no such file or directory", program)
 	}
 	// Perhaps an import path.
-	out, err := exec.CommandContext(ctx, "go", "list", "-find", "-f", "{{.Name}}", "--", program).Output()
+	out, err := exec.CommandContext(ctx, "go", "list", "-find", "-buildvcs=false", "-f", "{{.Name}}", "--", program).Output()
 	switch {
 	case err != nil:
 		return target{}, words.Refuse("%s: no such file, directory or Go package", program)

@@ -165,7 +165,7 @@ func TestRankDiesDriven(t *testing.T) {
 						t.Errorf("rank %d: %v, want rank %d to be lost", rank, err, victim)
 					}
 				})
-				if took, by := slices.Max(knew), lateness(); took > time.Second+by {
+				if took, by := slices.Max(knew), lateness(); took > late.Bound(time.Second)+by {
 					t.Errorf("not all ranks knew before %v had passed, want 1 s at most on a machine that is late by %v", took, by)
 				}
 			})

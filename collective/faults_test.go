@@ -197,7 +197,7 @@ func (b bad) test(t *testing.T) {
 		if _, ok := errors.AsType[*collective.Error](err); !ok || !errors.Is(err, b.ends) && !strings.Contains(err.Error(), b.ends.Error()) {
 			t.Errorf("rank %d ends with %v, want %v", rank, err, b.ends)
 		}
-		if took := ended[rank].Sub(*at.Load()); took > b.soon+by {
+		if took := ended[rank].Sub(*at.Load()); took > late.Bound(b.soon)+by {
 			t.Errorf("rank %d knew after %v, want %v at most on a machine that is late by %v", rank, took, b.soon, by)
 		}
 		if b.ends != errStuck && rank != 0 && !strings.Contains(err.Error(), "rank 0 ") {

@@ -197,7 +197,7 @@ func testMismatch(t *testing.T, setup collectivetest.Setup, sizes []int) {
 								err = toAllV(c, 1)
 							}
 						}
-						if took, by := time.Since(begin), lateness(); took > time.Second+by {
+						if took, by := time.Since(begin), lateness(); took > late.Bound(time.Second)+by {
 							t.Errorf("it took %v to find out on a machine that is late by %v", took, by)
 						}
 						if !errors.Is(err, transport.ErrMismatch) {

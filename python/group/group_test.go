@@ -78,7 +78,8 @@ func TestOutOfStep(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			over := make(chan struct{})
-			ranks(t, 2, Config{Patience: c.patience}, func(rank int, g *Group) {
+			ranks(t, 2, Config{Patience: time.Minute}, func(rank int, g *Group) {
+				g.SetPatience(c.patience) // after joining, which may take longer on a busy machine
 				if rank == 1 {
 					if err := g.Do(c.other); err == nil {
 						t.Error("rank 1 has no error")

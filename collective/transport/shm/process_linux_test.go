@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -284,8 +286,25 @@ func mapped(t testing.TB) string {
 	return strings.Join(found, "")
 }
 
+// filesIn returns the mapped and open files of a process whose paths start with prefix.
+func filesIn(t testing.TB, pid int, prefix string) []string {
+	maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
+	if err != nil {
+		t.Fatal(err)
+	}
+	paths := strings.Fields(string(maps))
+	descriptors, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid)) // the pattern is valid
+	for _, fd := range descriptors {
+		path, _ := os.Readlink(fd) // it may have been closed
+		paths = append(paths, path)
+	}
+	return slices.DeleteFunc(paths, func(path string) bool {
+		// The test binary is in /dev/shm if TMPDIR is.
+		return !strings.HasPrefix(path, prefix) || path == os.Args[0]
+	})
+}
+
 func TestProcesses(t *testing.T) {
-	before, _ := os.ReadDir("/dev/shm")
 	r := startRanks(t, 3, Config{Require: true})
 	a, b := r.others[0], r.others[1]
 	r.join(1, a, b)
@@ -317,6 +336,13 @@ func TestProcesses(t *testing.T) {
 		o.done()
 	}
 
+	// A killed rank would leave a file in /dev/shm behind.
+	for _, pid := range []int{os.Getpid(), a.cmd.Process.Pid, b.cmd.Process.Pid} {
+		if used := filesIn(t, pid, "/dev/shm/"); len(used) > 0 {
+			t.Errorf("process %d uses %q, want only anonymous memory", pid, used)
+		}
+	}
+
 	// Kill rank 2 while the other ranks wait for it and for each other.
 	a.say("tick 2 1 100")
 	board, _ := r.mesh.Board(3)
@@ -325,7 +351,7 @@ func TestProcesses(t *testing.T) {
 	start, lateness := time.Now(), late.Watch()
 	b.cmd.Process.Kill()
 	err := <-failed
-	if took, by := time.Since(start), lateness(); took > 100*time.Millisecond+by {
+	if took, by := time.Since(start), lateness(); took > late.Bound(100*time.Millisecond)+by {
 		t.Errorf("a death was seen after %v on a machine that is late by %v", took, by)
 	}
 	told := transport.Abort(0, err) // rank 1 may have detected the loss first
@@ -353,9 +379,6 @@ func TestProcesses(t *testing.T) {
 	}
 	if left := mapped(t); left != "" {
 		t.Errorf("memory stays mapped:\n%s", left)
-	}
-	if after, _ := os.ReadDir("/dev/shm"); len(after) != len(before) {
-		t.Errorf("%d files in /dev/shm, %d before", len(after), len(before))
 	}
 }
 

@@ -90,7 +90,7 @@ func testFlood(t *testing.T, c Config) {
 			t.Errorf("a stranger was not sent away: %v", err)
 		}
 	}
-	if took, by := time.Since(start), lateness(); took > 5*time.Second+by {
+	if took, by := time.Since(start), lateness(); took > late.Bound(5*time.Second)+by {
 		t.Errorf("it took %v to send all strangers away on a machine that is late by %v", took, by)
 	}
 }
@@ -117,8 +117,8 @@ func testSlowLoris(t *testing.T, c Config, greeting string) {
 		if _, err := s.Write([]byte{greeting[i%len(greeting)]}); err != nil {
 			break
 		}
-		if time.Since(start) > 10*time.Second {
-			t.Fatal("a stranger may drip for 10 s")
+		if took := time.Since(start); took > late.Bound(10*time.Second) {
+			t.Fatalf("a stranger may drip for %v", took)
 		}
 	}
 }

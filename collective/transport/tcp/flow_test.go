@@ -268,7 +268,7 @@ func TestFlowsEndWithTheMesh(t *testing.T) {
 		start, lateness := time.Now(), late.Watch()
 		meshes[0].Close(why)
 		waiting.Wait()
-		if took, by := time.Since(start), lateness(); took > 500*time.Millisecond+by {
+		if took, by := time.Since(start), lateness(); took > late.Bound(500*time.Millisecond)+by {
 			t.Errorf("spin %v: calls ended after %v on a machine that is late by %v", spin, took, by)
 		}
 		for i, err := range results {

@@ -120,7 +120,7 @@ func TestKilledProcess(t *testing.T) {
 	ranks.Wait()
 	took, by := time.Since(start), lateness()
 	t.Logf("kill to the survivors' errors: %v, on a machine that was late by %v", took, by)
-	if took > 100*time.Millisecond+by {
+	if took > late.Bound(100*time.Millisecond)+by {
 		t.Errorf("the survivors knew after %v, want 100 ms at most on a machine that is late by %v", took, by)
 	}
 	for _, rank := range []int{0, 2} {

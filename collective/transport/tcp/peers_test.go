@@ -35,7 +35,7 @@ func TestStoppedPeer(t *testing.T) {
 	_, m, c := beside(t)
 	start, lateness := time.Now(), late.Watch()
 	m.Close(errors.New("no progress"))
-	if took, by := time.Since(start), lateness(); took < 200*time.Millisecond || took > time.Second+by {
+	if took, by := time.Since(start), lateness(); took < 200*time.Millisecond || took > late.Bound(time.Second)+by {
 		t.Errorf("closing beside a peer that does not react took %v, want the 200 ms that it is given, on a machine that is late by %v", took, by)
 	}
 	h, body, err := readMessage(c)

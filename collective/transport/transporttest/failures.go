@@ -63,7 +63,7 @@ func (b *blocked) wait() map[int]error {
 	b.w.t.Helper()
 	start, lateness := time.Now(), late.Watch()
 	wait(b.w.t, &b.calls)
-	if took, by := time.Since(start), lateness(); took > failureBound+by {
+	if took, by := time.Since(start), lateness(); took > late.Bound(failureBound)+by {
 		b.w.t.Errorf("the failure took %v to reach all calls, want %v at most plus a scheduling delay of %v", took, failureBound, by)
 	}
 	one := map[int]error{}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os/user"
 	"slices"
 	"testing"
 
@@ -29,6 +30,10 @@ func known(t *testing.T, all map[string]struct{ host, port, via, addrs string })
 }
 
 func TestIdentify(t *testing.T) {
+	other := "other@localhost" // an account that is not the current user's
+	if self, err := user.Current(); err == nil {
+		other = "not-" + self.Username + "@localhost"
+	}
 	ip := netip.MustParseAddr
 	have := []address.Address{{NIC: "lo", IP: ip("127.0.0.1")}, {NIC: "eth0", IP: ip("10.9.0.1")}, {NIC: "eth0", IP: ip("fd00::1")}}
 	places := known(t, map[string]struct{ host, port, via, addrs string }{
@@ -43,7 +48,7 @@ func TestIdentify(t *testing.T) {
 		"node2.example.com": {"node2.example.com", "22", "", "10.9.0.2"},
 		"ann@10.9.0.2":      {"10.9.0.2", "22", "", "10.9.0.2"},
 		"node2-box":         {"10.9.0.2", "2222", "", "10.9.0.2"},
-		"nobody@localhost":  {"localhost", "22", "", "127.0.0.1"},
+		other:               {"localhost", "22", "", "127.0.0.1"},
 		"gone":              {"gone", "22", "", ""},
 		"gone too":          {"gone too", "22", "", ""},
 	})
@@ -73,8 +78,8 @@ func TestIdentify(t *testing.T) {
 		},
 		{
 			"somebody else's account",
-			[]hosts.Host{{Name: "localhost", Slots: 1}, {Name: "nobody@localhost", Slots: 1}},
-			[]hosts.Host{{Name: "node1", Slots: 1}, {Name: "nobody@localhost", Slots: 1}},
+			[]hosts.Host{{Name: "localhost", Slots: 1}, {Name: other, Slots: 1}},
+			[]hosts.Host{{Name: "node1", Slots: 1}, {Name: other, Slots: 1}},
 		},
 	} {
 		if got := identify(c.list, "node1", have, places); !slices.Equal(got, c.want) {

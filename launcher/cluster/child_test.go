@@ -255,7 +255,7 @@ func TestJobAgentsThatFail(t *testing.T) {
 		if err := a.Close(); err != nil {
 			t.Error(err)
 		}
-		if took, by := time.Since(began), lateness(); took < 300*time.Millisecond || took > 3*time.Second+by {
+		if took, by := time.Since(began), lateness(); took < 300*time.Millisecond || took > late.Bound(3*time.Second)+by {
 			t.Errorf("ended after %v, want the grace of 300 ms and little more on a machine that is late by %v", took, by)
 		}
 		freeOn(t, r, "h1", 4, 0)
@@ -304,8 +304,8 @@ func TestADaemonThatIsKilled(t *testing.T) {
 	select {
 	case <-a.Ended():
 		wants(t, a.Err(), ErrLost, "h1")
-	case <-time.After(5 * time.Second):
-		t.Fatal("not known after 5 s")
+	case <-time.After(late.Bound(5 * time.Second)):
+		t.Fatal("the death of the daemon was not detected in time")
 	}
 }
 

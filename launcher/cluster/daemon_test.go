@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/testutil/freeze"
 	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 	"github.com/gorun-ml/gorun/launcher/membership"
 )
@@ -257,7 +258,7 @@ func TestADeadHostIsKnownAndASlowOneIsNotDead(t *testing.T) {
 	}
 
 	for range 3 {
-		if err := victim.Process.Signal(syscall.SIGSTOP); err != nil {
+		if err := freeze.Process(victim.Process.Pid); err != nil {
 			t.Fatal(err)
 		}
 		<-time.After(time.Second) // the pause under test

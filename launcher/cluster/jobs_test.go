@@ -5,10 +5,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/testutil/freeze"
 	"github.com/gorun-ml/gorun/launcher/joblist"
 )
 
@@ -41,7 +41,7 @@ func TestJobsOfAllHosts(t *testing.T) {
 	enter(t, runtime(1), joblist.Entry{Job: "bb02", PID: 2, Broker: "0.0.0.0:4712,[::]:4713,10.0.0.7:4714", Seed: "s2", Started: began})
 
 	c := find(t, all[0].Addr())
-	if err := silent.Process.Signal(syscall.SIGSTOP); err != nil {
+	if err := freeze.Process(silent.Process.Pid); err != nil {
 		t.Fatal(err)
 	}
 	jobs, missing := c.Jobs(t.Context())

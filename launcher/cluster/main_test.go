@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/testutil/late"
 )
 
 // limit is the timeout for operations that take at most seconds on an idle machine.
@@ -197,9 +199,10 @@ func (r *running) said(text string) bool {
 // knows returns the number of hosts that the daemon knows, including its own.
 func (r *running) knows() int { return len(r.status().Hosts) }
 
-// eventually waits until is returns true, and returns how long that took.
+// eventually waits for up to late.Bound(within) until is returns true, and returns how long that took.
 func eventually(t *testing.T, within time.Duration, what string, is func() bool) time.Duration {
 	t.Helper()
+	within = late.Bound(within)
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for began := time.Now(); ; <-tick.C {

@@ -29,7 +29,7 @@ func program(pkg string) (string, error) {
 	}
 	defer os.RemoveAll(dir)
 	built := filepath.Join(dir, filepath.Base(path))
-	build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", built, "./"+pkg)
+	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags", "-s -w", "-o", built, "./"+pkg)
 	build.Dir = "../.."
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {

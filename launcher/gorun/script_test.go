@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/storage/store/storetest"
 	"github.com/gorun-ml/gorun/internal/testutil/approx"
+	"github.com/gorun-ml/gorun/internal/testutil/testseed"
 	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
@@ -60,6 +62,7 @@ func TestScript(t *testing.T) {
 		t.Fatal(err)
 	}
 	mountable := mayMount(t.TempDir())
+	seed := testseed.Draw(t)
 	dir, files := "testdata/script", []string(nil)
 	var part []string
 	switch {
@@ -85,6 +88,7 @@ func TestScript(t *testing.T) {
 				return err
 			}
 			e.Setenv("REPO", repo)
+			e.Values[randomKey{}] = rand.New(rand.NewPCG(seed, 0))
 			for name, value := range storetest.Nowhere() {
 				e.Setenv(name, value)
 			}
@@ -95,6 +99,10 @@ func TestScript(t *testing.T) {
 			// Scripts share the cache of link measurements, as one user's jobs do.
 			e.Setenv("XDG_CACHE_HOME", filepath.Join(filepath.Dir(gorun), "cache"))
 			e.Setenv("XDG_STATE_HOME", filepath.Join(e.WorkDir, "state"))
+			// gorun refuses a key in a directory that the group can write to, as it could under umask 002.
+			if err := os.Chmod(e.WorkDir, 0o755); err != nil {
+				return err
+			}
 			return os.MkdirAll(filepath.Join(e.WorkDir, "run"), 0o700)
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
@@ -111,6 +119,7 @@ func TestScript(t *testing.T) {
 
 			"reach":     await,
 			"leave":     leave,
+			"freeze":    freezeAll,
 			"clock":     clock,
 			"since":     since,
 			"port":      port,
@@ -178,13 +187,7 @@ func gone(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: gone FILE")
 	}
-	pids := strings.Fields(ts.ReadFile(args[0]))
-	if len(pids) == 0 {
-		ts.Fatalf("%s names no process", args[0])
-	}
-	for _, text := range pids {
-		pid, err := strconv.Atoi(text)
-		ts.Check(err)
+	for _, pid := range pidsIn(ts, args[0]) {
 		if err := syscall.Kill(pid, 0); !errors.Is(err, syscall.ESRCH) {
 			ts.Fatalf("process %d is there: %v", pid, err)
 		}

@@ -50,7 +50,7 @@ func besiege(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Logf("attacking %v by TCP, %v by UDP", tcp, udp)
 	ctx, cancel := context.WithTimeout(context.Background(), bound)
 	defer cancel()
-	made := stranger.Besiege(ctx, tcp, udp)
+	made := stranger.Besiege(ctx, randomOf(ts), tcp, udp)
 	ts.Logf("%d connections", made)
 	if made == 0 {
 		ts.Fatalf("nobody has got through")

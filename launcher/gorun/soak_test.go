@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/testutil/freeze"
 	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 	"github.com/gorun-ml/gorun/launcher/job"
 )
@@ -166,7 +167,13 @@ func (s *soaked) signal(pid int, what syscall.Signal) {
 	if pid <= 0 {
 		s.Fatalf("%v to process %d", what, pid)
 	}
-	if err := syscall.Kill(pid, what); err != nil && !errors.Is(err, syscall.ESRCH) {
+	var err error
+	if what == syscall.SIGSTOP {
+		err = freeze.Process(pid)
+	} else {
+		err = syscall.Kill(pid, what)
+	}
+	if err != nil && !errors.Is(err, syscall.ESRCH) {
 		s.Fatalf("%v to %d: %v", what, pid, err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/gorun-ml/gorun/internal/net/ports"
+	"github.com/gorun-ml/gorun/internal/testutil/freeze"
 	"github.com/gorun-ml/gorun/launcher/steer"
 )
 
@@ -36,6 +37,11 @@ func look(ts *testscript.TestScript, what string, bound time.Duration, seen func
 	}
 }
 
+// randomKey is the key of a script's *rand.Rand among its values.
+type randomKey struct{}
+
+func randomOf(ts *testscript.TestScript) *rand.Rand { return ts.Value(randomKey{}).(*rand.Rand) }
+
 // reach RANK LOW HIGH NAME waits until the given rank of the only job has completed a random step between LOW and
 // HIGH, and sets NAME to the rank's PID.
 func await(ts *testscript.TestScript, neg bool, args []string) {
@@ -48,7 +54,7 @@ func await(ts *testscript.TestScript, neg bool, args []string) {
 		n[i], err = strconv.Atoi(args[i])
 		ts.Check(err)
 	}
-	rank, step := n[0], n[1]+rand.IntN(n[2]-n[1])
+	rank, step := n[0], n[1]+randomOf(ts).IntN(n[2]-n[1])
 	ts.Logf("waiting for step %d", step)
 	dir := steer.RuntimeFolder(func(name string) (string, bool) { return ts.Getenv(name), true })
 	look(ts, "step "+strconv.Itoa(step), lookFor, func() bool {
@@ -71,15 +77,34 @@ func leave(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	bound, err := time.ParseDuration(args[1])
 	ts.Check(err)
-	pids := strings.Fields(ts.ReadFile(args[0]))
-	if len(pids) == 0 {
-		ts.Fatalf("%s names no process", args[0])
+	for _, pid := range pidsIn(ts, args[0]) {
+		look(ts, "the end of process "+strconv.Itoa(pid), bound, func() bool { return errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) })
 	}
-	for _, text := range pids {
+}
+
+// freeze FILE... stops the PIDs in the files with SIGSTOP, and waits until they have stopped.
+func freezeAll(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) == 0 {
+		ts.Fatalf("usage: freeze FILE...")
+	}
+	for _, file := range args {
+		for _, pid := range pidsIn(ts, file) {
+			ts.Check(freeze.Process(pid))
+		}
+	}
+}
+
+// pidsIn returns the PIDs in a file, which must have at least one.
+func pidsIn(ts *testscript.TestScript, file string) (pids []int) {
+	for text := range strings.FieldsSeq(ts.ReadFile(file)) {
 		pid, err := strconv.Atoi(text)
 		ts.Check(err)
-		look(ts, "the end of process "+text, bound, func() bool { return errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) })
+		pids = append(pids, pid)
 	}
+	if len(pids) == 0 {
+		ts.Fatalf("%s names no process", file)
+	}
+	return pids
 }
 
 // clock records the current time. since BOUND fails if more than BOUND has passed since then.

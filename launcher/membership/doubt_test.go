@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -14,6 +15,8 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/testutil/late"
+	"github.com/gorun-ml/gorun/internal/testutil/testseed"
 	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
@@ -106,7 +109,7 @@ func TestMembershipChecksAWordOfADeath(t *testing.T) {
 	if victim == "h2" {
 		witness = c
 	}
-	for deadline := time.After(10 * time.Second); ; {
+	for deadline := time.After(late.Bound(10 * time.Second)); ; {
 		select {
 		case s := <-witness.Sightings():
 			if s.Host == "h1" {
@@ -117,7 +120,7 @@ func TestMembershipChecksAWordOfADeath(t *testing.T) {
 			}
 			return
 		case <-deadline:
-			t.Fatalf("%s has not seen %s refute its death after 10 s", witness.self, victim)
+			t.Fatalf("%s has not seen %s refute its death in time", witness.self, victim)
 		}
 	}
 }
@@ -126,7 +129,18 @@ func TestMembershipChecksAWordOfADeath(t *testing.T) {
 type far struct {
 	*streamLimiter
 	by   time.Duration
-	lose int // drop one in this many packets; 0 for none
+	lose func() bool // reports whether to drop the next packet; nil drops none
+}
+
+// oneIn returns a function that is true with probability 1/n. It is safe for concurrent use.
+func oneIn(t *testing.T, n int) func() bool {
+	var mu sync.Mutex
+	random := rand.New(testseed.Source(t))
+	return func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		return random.IntN(n) == 0
+	}
 }
 
 func (f far) WriteTo(b []byte, addr string) (time.Time, error) {
@@ -134,7 +148,7 @@ func (f far) WriteTo(b []byte, addr string) (time.Time, error) {
 }
 
 func (f far) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
-	if f.lose > 0 && rand.IntN(f.lose) == 0 {
+	if f.lose != nil && f.lose() {
 		return time.Now(), nil
 	}
 	b = slices.Clone(b)
@@ -169,7 +183,7 @@ func joinFromFar(t *testing.T, m *Membership, f far) *memberlist.Memberlist {
 func TestABadLinkIsNoDeath(t *testing.T) {
 	testsize.Long(t)
 	m := startTestMember(t, "h1", 1)
-	list := joinFromFar(t, m, far{by: 50 * time.Millisecond, lose: 20})
+	list := joinFromFar(t, m, far{by: 50 * time.Millisecond, lose: oneIn(t, 20)})
 	select {
 	case s := <-m.Sightings():
 		t.Errorf("%s is seen in state %d over a link that is only bad", s.Host, s.State)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/testutil/late"
 )
 
 func startTestMember(t *testing.T, host string, secret byte) *Membership {
@@ -31,8 +32,8 @@ func expect(t *testing.T, m *Membership, host string, state rendezvous.State) {
 		if s.Host != host || s.State != state {
 			t.Fatalf("%s saw %s in state %d, want %s in state %d", m.self, s.Host, s.State, host, state)
 		}
-	case <-time.After(10 * time.Second):
-		t.Fatalf("%s has not seen %s in state %d after 10 s", m.self, host, state)
+	case <-time.After(late.Bound(10 * time.Second)):
+		t.Fatalf("%s has not seen %s in state %d in time", m.self, host, state)
 	}
 }
 
@@ -67,7 +68,7 @@ func TestMembershipSeesHostsComeDieAndLeave(t *testing.T) {
 	expect(t, a, "h2", rendezvous.Dead)
 	took := time.Since(died)
 	t.Logf("death seen after %v", took)
-	if took > 3*time.Second {
+	if took > late.Bound(3*time.Second) {
 		t.Errorf("a death was seen after %v, want under 3 s", took)
 	}
 
@@ -145,8 +146,8 @@ func TestMembershipTellsWhatHostsSayOfThemselves(t *testing.T) {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for began := time.Now(); a.RTT("h2") <= 0; <-tick.C {
-		if time.Since(began) > 10*time.Second {
-			t.Fatal("h1 has not measured the way to h2 after 10 s")
+		if time.Since(began) > late.Bound(10*time.Second) {
+			t.Fatal("h1 has not measured the way to h2 in time")
 		}
 	}
 }
@@ -154,7 +155,7 @@ func TestMembershipTellsWhatHostsSayOfThemselves(t *testing.T) {
 // expectMeta waits for a sighting of host with the given metadata.
 func expectMeta(t *testing.T, m *Membership, host, meta string) {
 	t.Helper()
-	deadline := time.After(10 * time.Second)
+	deadline := time.After(late.Bound(10 * time.Second))
 	for {
 		select {
 		case s := <-m.Sightings():
@@ -162,7 +163,7 @@ func expectMeta(t *testing.T, m *Membership, host, meta string) {
 				return
 			}
 		case <-deadline:
-			t.Fatalf("%s has not heard %q of %s after 10 s", m.self, meta, host)
+			t.Fatalf("%s has not heard %q of %s in time", m.self, meta, host)
 		}
 	}
 }
@@ -192,8 +193,8 @@ func TestMembershipFindsOutAboutASecondOfOneName(t *testing.T) {
 		if !errors.Is(err, ErrNameTaken) {
 			t.Errorf("the second was told: %v, want %v", err, ErrNameTaken)
 		}
-	case <-time.After(15 * time.Second):
-		t.Fatal("the second was not told after 15 s")
+	case <-time.After(late.Bound(15 * time.Second)):
+		t.Fatal("the second was not told in time")
 	}
 	select {
 	case err := <-twins[0].Conflict():

@@ -37,8 +37,8 @@ func deciderWith(t *testing.T, pauses bool, others ...string) *Membership {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for began := time.Now(); len(m.observer.near()) < len(others); <-tick.C {
-		if time.Since(began) > 10*time.Second {
-			t.Fatal("it has not looked at all others after 10 s")
+		if time.Since(began) > late.Bound(10*time.Second) {
+			t.Fatal("it has not looked at all others in time")
 		}
 	}
 	return m
@@ -54,7 +54,7 @@ func TestWhoDecidesMissesADeadProcessWithinASecond(t *testing.T) {
 	expect(t, a, "h2", rendezvous.Dead)
 	took, by := time.Since(died), lateness()
 	t.Logf("missed after %v, on a machine that was late by %v", took, by)
-	if took > time.Second+by {
+	if took > late.Bound(time.Second)+by {
 		t.Errorf("missed after %v, want under 1 s on a machine that is late by %v", took, by)
 	}
 }

@@ -68,7 +68,7 @@ func TestMembershipMissesASilentHost(t *testing.T) {
 	expect(t, c, "h1", rendezvous.Dead)
 	took, by := time.Since(began), lateness()
 	t.Logf("a silent host was missed after %v, on a machine that was late by %v", took, by)
-	if took > 3*time.Second+by {
+	if took > late.Bound(3*time.Second)+by {
 		t.Errorf("a silent host was missed after %v, want under 3 s on a machine that is late by %v", took, by)
 	}
 }

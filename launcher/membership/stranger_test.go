@@ -2,7 +2,6 @@ package membership
 
 import (
 	"bytes"
-	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -17,7 +16,9 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/testutil/late"
 	"github.com/gorun-ml/gorun/internal/testutil/stranger"
+	"github.com/gorun-ml/gorun/internal/testutil/testseed"
 	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
@@ -95,8 +96,8 @@ func overheard(t *testing.T, m *Membership) [][]byte {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for began := time.Now(); m.RTT("ghost") == 0; <-tick.C {
-		if time.Since(began) > 20*time.Second {
-			t.Fatal("the host that is overheard is not probed within 20 s")
+		if time.Since(began) > late.Bound(20*time.Second) {
+			t.Fatal("the host that is overheard is not probed in time")
 		}
 	}
 	if err := errors.Join(ghost.Leave(10*time.Second), ghost.Shutdown()); err != nil {
@@ -118,7 +119,7 @@ func TestStrangePackets(t *testing.T) {
 	}
 	packets := overheard(t, a)
 	noise := make([]byte, 60<<10)
-	_, _ = rand.Read(noise) // never fails
+	_, _ = testseed.Source(t).Read(noise) // never fails
 	for n := range 500 {
 		packets = append(packets, noise[:n*n%len(noise)], append([]byte{244, 2, 'j', '1', 10, 1}, noise[:n]...))
 	}
@@ -170,7 +171,7 @@ func startPatient(t *testing.T, host string) *Membership {
 func sees(m *Membership, host string) error {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for began := time.Now(); time.Since(began) < 20*time.Second; <-tick.C {
+	for began := time.Now(); time.Since(began) < late.Bound(20*time.Second); <-tick.C {
 		for news := true; news; {
 			select {
 			case s := <-m.Sightings():
@@ -188,5 +189,5 @@ func sees(m *Membership, host string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%s has not seen %s after 20 s", m.self, host)
+	return fmt.Errorf("%s has not seen %s in time", m.self, host)
 }

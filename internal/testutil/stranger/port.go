@@ -4,7 +4,6 @@ package stranger
 
 import (
 	"bytes"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +12,9 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/testutil/late"
+	"github.com/gorun-ml/gorun/internal/testutil/testseed"
 )
 
 // A Port describes the listener under test. The listener must run in this process, because its resource usage is
@@ -75,7 +77,7 @@ func (p Port) dial(t *testing.T) net.Conn {
 // closed waits until the server closes the connection, and returns the data that the server sent.
 func (p Port) closed(t *testing.T, c net.Conn) []byte {
 	t.Helper()
-	bound := p.Patience + slack
+	bound := late.Bound(p.Patience + slack)
 	_ = c.SetReadDeadline(time.Now().Add(bound))
 	said, err := io.ReadAll(c)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -86,13 +88,14 @@ func (p Port) closed(t *testing.T, c net.Conn) []byte {
 }
 
 func (p Port) noise(t *testing.T) {
+	random := testseed.Source(t)
 	for n := range 64 {
 		c := p.dial(t)
 		if n > 0 && len(p.Openings) > 0 {
 			_, _ = c.Write(p.Openings[n%len(p.Openings)]) // the server may already have closed the connection
 		}
 		noise := make([]byte, 1<<(n%14))
-		_, _ = rand.Read(noise) // never fails
+		_, _ = random.Read(noise) // never fails
 		_, _ = c.Write(noise)
 		_ = c.(*net.TCPConn).CloseWrite()
 		p.closed(t, c)
@@ -168,7 +171,7 @@ func (p Port) dripInto(t *testing.T, c net.Conn, opening []byte) {
 		_ = c.Close() // unblocks the reader
 		<-gone
 	}()
-	began, bound := time.Now(), p.Patience+slack
+	began, bound := time.Now(), late.Bound(p.Patience+slack)
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for i := 0; time.Since(began) < bound; i++ {

@@ -2,9 +2,9 @@ package stranger
 
 import (
 	"context"
-	"crypto/rand"
+	"encoding/binary"
 	"io"
-	"math/big"
+	"math/rand/v2"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -18,23 +18,32 @@ const (
 )
 
 // Besiege floods the given ports of other processes with unauthenticated connections until ctx is done. It closes
-// all of them before it returns, and returns the number of connections made.
-func Besiege(ctx context.Context, tcp, udp []string) (made int) {
+// all of them before it returns, and returns the number of connections made. random seeds the garbage.
+func Besiege(ctx context.Context, random *rand.Rand, tcp, udp []string) (made int) {
 	var n atomic.Int64
 	var all sync.WaitGroup
 	for _, addr := range tcp {
 		all.Go(func() { n.Add(int64(holdIdle(ctx, addr))) })
 		for range besiegers {
-			all.Go(func() { n.Add(int64(sendGarbage(ctx, "tcp", addr))) })
+			source := fork(random)
+			all.Go(func() { n.Add(int64(sendGarbage(ctx, source, "tcp", addr))) })
 		}
 	}
 	for _, addr := range udp {
 		for range besiegers {
-			all.Go(func() { n.Add(int64(sendGarbage(ctx, "udp", addr))) })
+			source := fork(random)
+			all.Go(func() { n.Add(int64(sendGarbage(ctx, source, "udp", addr))) })
 		}
 	}
 	all.Wait()
 	return int(n.Load())
+}
+
+// fork returns a new source that is seeded from random.
+func fork(random *rand.Rand) *rand.ChaCha8 {
+	var key [32]byte
+	binary.LittleEndian.PutUint64(key[:], random.Uint64())
+	return rand.NewChaCha8(key)
 }
 
 // holdIdle keeps opening TCP connections to addr that send nothing, closing the oldest at the limit, until ctx is
@@ -66,18 +75,18 @@ func holdIdle(ctx context.Context, addr string) (made int) {
 }
 
 // sendGarbage repeatedly connects and sends random bytes, most often after a plausible protocol prefix.
-func sendGarbage(ctx context.Context, network, addr string) (made int) {
+func sendGarbage(ctx context.Context, source *rand.ChaCha8, network, addr string) (made int) {
 	beginnings := [][]byte{nil, {22, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3}, []byte("gorun/1\n"), []byte("CONNECT {"), {244, 4}, []byte(`{"id":1,"op":"hello"`)}
 	noise := make([]byte, 32<<10)
 	tick := time.NewTicker(dialInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		if c, err := net.DialTimeout(network, addr, time.Second); err == nil {
-			_, _ = rand.Read(noise) // never fails
-			size, _ := rand.Int(rand.Reader, big.NewInt(int64(len(noise))))
+			_, _ = source.Read(noise) // never fails
+			size := rand.New(source).IntN(len(noise))
 			_ = c.SetDeadline(time.Now().Add(time.Second))
 			// The server may already have closed the connection.
-			_, _ = c.Write(append(append([]byte{}, beginnings[made%len(beginnings)]...), noise[:size.Int64()]...))
+			_, _ = c.Write(append(append([]byte{}, beginnings[made%len(beginnings)]...), noise[:size]...))
 			if network == "tcp" {
 				_ = c.SetReadDeadline(time.Now().Add(dialInterval))
 				_, _ = io.Copy(io.Discard, c)

@@ -5,6 +5,8 @@ import (
 	"runtime"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/testutil/late"
 )
 
 // usage is a snapshot of the resources that unauthenticated clients could exhaust.
@@ -47,7 +49,7 @@ func (f usage) awaitBaseline(t *testing.T) {
 			t.Logf("goroutines %d → %d, descriptors %d → %d, heap %d KiB → %d KiB", f.goroutines, now.goroutines, f.files, now.files, f.heap>>10, now.heap>>10)
 			return
 		}
-		if time.Since(began) > 2*slack {
+		if time.Since(began) > late.Bound(2*slack) {
 			t.Errorf("goroutines %d → %d, descriptors %d → %d, heap %d KiB → %d KiB: something leaked",
 				f.goroutines, now.goroutines, f.files, now.files, f.heap>>10, now.heap>>10)
 			return

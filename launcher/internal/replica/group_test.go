@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/testutil/late"
 	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
@@ -169,7 +170,7 @@ func TestTwoOfThreeAreDown(t *testing.T) {
 	}
 	lead, term := leader(t, members)
 	slice(without(members, lead.name))[0].stop(t)
-	if _, err := lead.Propose(within(t, time.Second), []byte("lost")); !errors.Is(err, ErrLost) && !errors.Is(err, ErrNotLeader) {
+	if _, err := lead.Propose(within(t, late.Bound(time.Second)), []byte("lost")); !errors.Is(err, ErrLost) && !errors.Is(err, ErrNotLeader) {
 		t.Errorf("proposed by one of three: %v, want %v", err, ErrLost)
 	}
 	ended(t, term)

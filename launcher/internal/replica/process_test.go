@@ -17,6 +17,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/testutil/freeze"
 )
 
 // process runs a member in a child process. Its listener is descriptor 3, and its configuration is the first line
@@ -195,7 +197,9 @@ func TestLeaderIsKilled(t *testing.T) {
 	second := proposeTo(t, heard, children, "after")
 	t.Logf("another goes on after %v", time.Since(began))
 
-	second.signal(syscall.SIGSTOP)
+	if err := freeze.Process(second.cmd.Process.Pid); err != nil {
+		t.Fatal(err)
+	}
 	pause := time.NewTimer(300 * time.Millisecond)
 	<-pause.C
 	second.signal(syscall.SIGCONT)
@@ -256,7 +260,9 @@ func BenchmarkPause(b *testing.B) {
 	lead := proposeTo(b, heard, children, "before")
 	changes := 0
 	for i := 0; b.Loop(); i++ {
-		lead.signal(syscall.SIGSTOP)
+		if err := freeze.Process(lead.cmd.Process.Pid); err != nil {
+			b.Fatal(err)
+		}
 		<-time.After(500 * time.Millisecond)
 		lead.signal(syscall.SIGCONT)
 		if next := proposeTo(b, heard, children, fmt.Sprint(i)); next != lead {

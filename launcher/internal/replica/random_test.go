@@ -3,28 +3,22 @@ package replica
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/testutil/testseed"
 	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
-
-var seed = flag.Uint64("seed", 0, "of TestRandomFailures; 0 draws one")
 
 // TestRandomFailures cuts links and kills members at random while several clients propose. Afterwards every member
 // must have applied a prefix of the same sequence. That sequence contains each acknowledged entry exactly once,
 // other entries at most once, and each client's entries in the order proposed.
 func TestRandomFailures(t *testing.T) {
 	testsize.Long(t)
-	if *seed == 0 {
-		*seed = rand.Uint64()
-	}
-	t.Logf("repeat with -seed %d", *seed)
-	random := rand.New(rand.NewPCG(*seed, 0))
+	random := rand.New(testseed.Source(t))
 	w := &world{t: t, network: newNetwork(t)}
 	w.alive = startMembers(t, w.network, "m0", "m1", "m2")
 	w.made = 3

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"bytes"
-	"crypto/rand"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -15,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/gorun-ml/gorun/internal/net/pinned"
+	"github.com/gorun-ml/gorun/internal/testutil/testseed"
 )
 
 // A group keeps working while clients without the key, and an authenticated client that sends garbage, connect to
@@ -43,12 +43,13 @@ func TestStrangersChangeNothing(t *testing.T) {
 		return came
 	}
 	before := runtime.NumGoroutine()
+	random := testseed.Source(t)
 
 	t.Run("no TLS", func(t *testing.T) {
 		for n := range 16 {
 			c := dial()
 			noise := make([]byte, 1<<n)
-			_, _ = rand.Read(noise)
+			_, _ = random.Read(noise)
 			_, _ = c.Write(noise)
 			_ = c.(*net.TCPConn).CloseWrite()
 			closed(c)
@@ -80,7 +81,7 @@ func TestStrangersChangeNothing(t *testing.T) {
 	t.Run("a member that talks nonsense", func(t *testing.T) {
 		ends := pinned.New(testSeed, protocol)
 		noise := make([]byte, 4096)
-		_, _ = rand.Read(noise)
+		_, _ = random.Read(noise)
 		huge := []byte{0, 0x81, 0xa7, 'E', 'n', 't', 'r', 'i', 'e', 's', 0xdd, 0xff, 0xff, 0xff, 0xff} // 4 Gi entries
 		long := append([]byte{0, 0x81, 0xa6, 'L', 'e', 'a', 'd', 'e', 'r', 0xc6, 0xff, 0xff, 0xff, 0xff}, make([]byte, 1<<20)...)
 		for name, frame := range map[string][]byte{"noise": append([]byte{77}, noise...), "many": huge, "long": long} {

@@ -16,6 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/testutil/approx"
+	"github.com/gorun-ml/gorun/internal/testutil/late"
 )
 
 // A ledger records which samples each step of a run consumed, across all rank restarts.
@@ -520,7 +521,7 @@ func TestSolo(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.start()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), late.Bound(10*time.Second))
 	defer cancel()
 	data := newWaves(100, 5)
 	st := &State{Model: newRegression(5, 8, 1), Optimizer: &heavyBall{}, Rate: Constant(0.01)}

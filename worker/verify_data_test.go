@@ -113,7 +113,8 @@ func TestDifferentDataIsRefused(t *testing.T) {
 			p.reader = altering(func(x, _ []float32) { x[0], x[1] = 1e6, float32(process%2) })
 		}, "input x of training sample"},
 		"classes beside augmentation": {func(process int, p *dataProgram) {
-			p.reader = altering(func(x, y []float32) { x[0], y[0] = rand.Float32(), float32((int(y[0])+process)%2) })
+			random := noiseOf(process)
+			p.reader = altering(func(x, y []float32) { x[0], y[0] = random(), float32((int(y[0])+process)%2) })
 		}, "input y of training sample"},
 		"validation": {
 			func(process int, p *dataProgram) { p.state.Validation = validationOn(rowsOf{10, twoClasses(process)}) },
@@ -130,6 +131,12 @@ func TestDifferentDataIsRefused(t *testing.T) {
 			wantRefusal(t, j.Run(), control.StatusUsage, c.want)
 		})
 	}
+}
+
+// noiseOf returns a generator of a process's own fixed sequence of random values. It is safe for concurrent use.
+func noiseOf(process int) func() float32 {
+	var calls atomic.Uint64
+	return func() float32 { return rand.New(rand.NewPCG(uint64(process), calls.Add(1))).Float32() }
 }
 
 func validationOn(d Data) Validation {
@@ -150,7 +157,10 @@ func ownShare(other func() error) func(Step) Row {
 
 func TestUnusualReadersAreAccepted(t *testing.T) {
 	for name, change := range map[string]func(process int, p *dataProgram){
-		"noise": func(_ int, p *dataProgram) { p.reader = altering(func(x, _ []float32) { x[0] += rand.Float32() }) },
+		"noise": func(process int, p *dataProgram) {
+			random := noiseOf(process)
+			p.reader = altering(func(x, _ []float32) { x[0] += random() })
+		},
 		"an augmentation that two reads miss": func(process int, p *dataProgram) {
 			reads := 0
 			p.reader = altering(func(x, _ []float32) {

@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 	}
 	defer os.RemoveAll(dir)
 	gorun = filepath.Join(dir, "gorun")
-	build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", gorun, "../../launcher/gorun")
+	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags", "-s -w", "-o", gorun, "../../launcher/gorun")
 	build.Env, build.Stderr = append(os.Environ(), "CGO_ENABLED=0"), os.Stderr
 	if err := build.Run(); err != nil {
 		panic(err)

@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 func TestMeasuresEachFault(t *testing.T) {
 	testsize.Long(t)
 	gorun := filepath.Join(t.TempDir(), "gorun")
-	build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", gorun, "../../launcher/gorun")
+	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags", "-s -w", "-o", gorun, "../../launcher/gorun")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0") // as users have it
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

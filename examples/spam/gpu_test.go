@@ -50,7 +50,7 @@ func TestCheckpointsOfGPUs(t *testing.T) {
 	t.Setenv("GORUN_CUDA_DRIVER", library)
 	t.Setenv(asRank, "1")
 	gorun := filepath.Join(t.TempDir(), "gorun")
-	if out, err := exec.Command("go", "build", "-o", gorun, "../../launcher/gorun").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-buildvcs=false", "-o", gorun, "../../launcher/gorun").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	mails := t.TempDir()

@@ -34,7 +34,7 @@ func TestRecipes(t *testing.T) {
 	source := strings.Replace(must(os.ReadFile("testdata/recipes.go.txt")), "RECIPES", functions.String(), 1)
 	must(nil, os.WriteFile(program+".go", []byte(source), 0o600))
 	must(nil, os.WriteFile(filepath.Join(dir, "iris.csv"), []byte(must(os.ReadFile("iris.csv"))), 0o600))
-	must(exec.Command("go", "build", "-ldflags", "-s -w", "-o", program, program+".go").CombinedOutput())
+	must(exec.Command("go", "build", "-buildvcs=false", "-ldflags", "-s -w", "-o", program, program+".go").CombinedOutput())
 	for i, recipe := range recipes {
 		run := exec.Command(program, fmt.Sprint("-recipe=", i))
 		run.Dir = dir

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/testutil/late"
 )
 
 // agents serves the agents of a test job and sends their news to the returned channel.
@@ -27,7 +29,7 @@ func TestOrdersReachTheirAgentOnceAndInOrder(t *testing.T) {
 	j := startJob(t)
 	a, _ := agents(t, j)
 	c := j.dial("agent h2")
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), late.Bound(20*time.Second))
 	defer cancel()
 	const total = 100
 	go func() { // exits on its own

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/testutil/late"
 )
 
 // overhear signals heard for each message on one of the job's subjects.
@@ -300,8 +301,8 @@ func TestShortStepsAreAllTold(t *testing.T) {
 			if r.Step != step {
 				t.Fatalf("report of step %d arrived in place of %d", r.Step, step)
 			}
-		case <-time.After(30 * time.Second):
-			t.Fatalf("no report of step %d within 30 s", step)
+		case <-time.After(late.Bound(30 * time.Second)):
+			t.Fatalf("no report of step %d in time", step)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/testutil/late"
 )
 
 // testBroker is a real NATS server with a job's credentials. It can be stopped and started
@@ -209,8 +210,8 @@ func TestReportsHoldUpNobody(t *testing.T) {
 			taken++
 		case <-h.members:
 			registered = true
-		case <-time.After(30 * time.Second):
-			t.Fatal("neither a report nor a newcomer within 30 s")
+		case <-time.After(late.Bound(30 * time.Second)):
+			t.Fatal("neither a report nor a newcomer in time")
 		}
 	}
 	if most := ranks * (maxBatch + 1) * 2; taken > most {

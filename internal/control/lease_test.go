@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/testutil/late"
 )
 
 // Whichever hub is the leader renews leases. Without a leader, a client shuts down even though its broker still
@@ -30,7 +32,10 @@ func TestALeaseEndsWithTheLast(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = other.Close() })
-	const term = 300 * time.Millisecond
+	term := 300 * time.Millisecond
+	if testing.Short() {
+		term = 2 * time.Second // other tests may delay a renewal
+	}
 	c, err := dial(t.Context(), Env{Job: "j1", Broker: j.addr + "," + j.addr, Member: "m0"}, j.secret, term)
 	if err != nil {
 		t.Fatal(err)
@@ -56,10 +61,10 @@ func TestALeaseEndsWithTheLast(t *testing.T) {
 	second.Store(false)
 	start := time.Now()
 	_, err = c.Watch(t.Context(), 0)
-	if !errors.Is(err, ErrLost) || !strings.Contains(err.Error(), "the job's leader was unreachable for 300ms") {
+	if !errors.Is(err, ErrLost) || !strings.Contains(err.Error(), "the job's leader was unreachable for "+term.String()) {
 		t.Errorf("nobody leads, and a watch ends with %v", err)
 	}
-	if took := time.Since(start); took > 10*time.Second { // the broker's own timeout plus one poll
+	if took := time.Since(start); took > late.Bound(10*time.Second) { // the broker's own timeout plus one poll
 		t.Errorf("it took %v", took)
 	}
 }

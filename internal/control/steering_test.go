@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/testutil/late"
 )
 
 // steerable starts a hub that serves commands with the functions in s.
@@ -142,7 +144,7 @@ func TestVisitorGivesUp(t *testing.T) {
 	if _, err := v.Log(ctx, LogRequest{Hold: time.Hour}); !errors.Is(err, ErrSilent) {
 		t.Errorf("of a launcher that doesn't serve: %v", err)
 	}
-	if took := time.Since(began); took > 30*time.Second {
+	if took := time.Since(began); took > late.Bound(30*time.Second) {
 		t.Errorf("giving up took %v", took)
 	}
 	cause := errors.New("the user has waited enough")

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/testutil/late"
 	"github.com/gorun-ml/gorun/internal/testutil/stranger"
 	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
@@ -39,7 +40,7 @@ func TestStrangersAtTheBareRendezvous(t *testing.T) {
 		defer again.Stop()
 		for began := time.Now(); ; <-again.C {
 			err := hear(addr)
-			if err == nil || !strings.Contains(err.Error(), "has already joined") || time.Since(began) > 10*time.Second {
+			if err == nil || !strings.Contains(err.Error(), "has already joined") || time.Since(began) > late.Bound(10*time.Second) {
 				return err
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/testutil/approx"
+	"github.com/gorun-ml/gorun/internal/testutil/testseed"
 	"github.com/gorun-ml/gorun/learn/learntest"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/worker"
@@ -64,7 +65,7 @@ func same(a, b *Model) bool {
 }
 
 func TestTheSameOnAnyRanks(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testseed.Draw(t)
 	numbers := normals(seed, 2200*5)
 	copy(numbers[2000*5:], numbers) // copies
 	rows := tableOf(t, table.Memory{Columns: make([]table.Column, 5), Dense: numbers})

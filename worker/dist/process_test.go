@@ -47,7 +47,7 @@ func TestProcesses(t *testing.T) {
 	testsize.Long(t)
 	dir := t.TempDir()
 	gorun := filepath.Join(dir, "gorun")
-	build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", gorun, "../../launcher/gorun")
+	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags", "-s -w", "-o", gorun, "../../launcher/gorun")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

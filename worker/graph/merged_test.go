@@ -142,16 +142,19 @@ func TestBatchNormAfterRepeatedCalls(t *testing.T) {
 }
 
 // noisy is an operator of a program's own that draws random numbers.
-type noisy struct{ op.Copy }
+type noisy struct {
+	op.Copy
+	random *rand.Rand
+}
 
-func (noisy) Run(c *op.Call) {
+func (n noisy) Run(c *op.Call) {
 	for i, x := range c.In[0].Data {
-		c.Out.Data[i] = x + rand.Float32()
+		c.Out.Data[i] = x + n.random.Float32()
 	}
 }
 
 func TestNoiseIsNoDependencyBetweenRows(t *testing.T) {
 	newModel(t, withLoss(func(l *layer) *G.Node {
-		return G.Must(SquaredError(G.Must(Apply(noisy{}, l.z)), l.y))
+		return G.Must(SquaredError(G.Must(Apply(noisy{random: rand.New(rand.NewPCG(1, 1))}, l.z)), l.y))
 	}), 3)
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/testutil/approx"
+	"github.com/gorun-ml/gorun/internal/testutil/testseed"
 	"github.com/gorun-ml/gorun/kernels"
 )
 
@@ -167,17 +168,18 @@ func TestAllRowsAreFoundIfAskedFor(t *testing.T) {
 func TestAnyDivisionGivesOneGraph(t *testing.T) {
 	v := prepared(t, L2, 4, clusters(1, 500, 4))
 	want, data := finish(t, New(v, 3, 7), 20), New(v, 3, 7).Bytes()
+	random := rand.New(testseed.Source(t))
 	for done := false; !done; {
-		builders := make([]*Builder, 1+rand.IntN(5))
+		builders := make([]*Builder, 1+random.IntN(5))
 		for rank := range builders {
 			g, err := Read(data, v)
 			if err != nil {
 				t.Fatal(err)
 			}
-			builders[rank] = g.Builder(20, Share{rank, len(builders), rand.IntN(4), alone.Err})
+			builders[rank] = g.Builder(20, Share{rank, len(builders), random.IntN(4), alone.Err})
 		}
 		step(t, builders...)
-		g := builders[rand.IntN(len(builders))].graph
+		g := builders[random.IntN(len(builders))].graph
 		data, done = g.Bytes(), g.Inserted() == g.Nodes()
 	}
 	if !bytes.Equal(data, want.Bytes()) {

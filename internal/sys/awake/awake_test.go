@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/testutil/freeze"
 	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
@@ -67,7 +68,9 @@ func TestAPauseCountsForNothing(t *testing.T) {
 	if _, err := out.Read(make([]byte, 1)); err != nil {
 		t.Fatal(err)
 	}
-	_ = cmd.Process.Signal(syscall.SIGSTOP)
+	if err := freeze.Process(cmd.Process.Pid); err != nil {
+		t.Fatal(err)
+	}
 	<-time.After(6 * time.Second)
 	_ = cmd.Process.Signal(syscall.SIGCONT)
 	if _, err := in.Write([]byte("x")); err != nil {

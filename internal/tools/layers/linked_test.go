@@ -55,7 +55,7 @@ var gorgoniaModules = []string{
 
 func TestWhatProgramsLink(t *testing.T) {
 	for _, c := range linked {
-		list := exec.Command("go", "list", "-deps", "-tags", c.tags, "-f", "{{with .Module}}{{.Path}} {{$.ImportPath}}{{end}}", c.program)
+		list := exec.Command("go", "list", "-deps", "-buildvcs=false", "-tags", c.tags, "-f", "{{with .Module}}{{.Path}} {{$.ImportPath}}{{end}}", c.program)
 		list.Dir = moduleRoot
 		list.Env = append(os.Environ(), "GOOS=linux", "GOARCH=amd64", "CGO_ENABLED=0")
 		out, err := list.Output()

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/testutil/approx"
+	"github.com/gorun-ml/gorun/internal/testutil/testseed"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/learn"
 	"github.com/gorun-ml/gorun/learn/learntest"
@@ -133,7 +134,7 @@ func Alike[O any, M learn.Model](t testing.TB, fit Learner[O, M], rows *table.Ta
 		learntest.Run(t, ranks, twice)
 		check("ranks", uint64(ranks))
 	}
-	seed := rand.Uint64()
+	seed := testseed.Draw(t)
 	learntest.Disturbed(t, seed, twice)
 	check("disturbed by seed", seed)
 }

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"unsafe"
+
+	"github.com/gorun-ml/gorun/internal/testutil/freeze"
 )
 
 const (
@@ -154,7 +156,7 @@ func TestDeathTearsNothing(t *testing.T) {
 func TestFenceEndsAStoppedWriter(t *testing.T) {
 	s, x, c := fresh(t)
 	stopped := writer(t, s, 1, 3) // in the midst of a piece
-	must(t, stopped.Process.Signal(syscall.SIGSTOP))
+	must(t, freeze.Process(stopped.Process.Pid))
 	must(t, s.Fence(t.Context(), 1))
 	if process, err := s.staleWriter(); process != 0 || err != nil {
 		t.Fatalf("a writer of the same generation is a straggler: %d, %v", process, err)

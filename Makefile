@@ -7,15 +7,21 @@ STATICCHECK := $(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2
 # The default build has no cgo.
 export CGO_ENABLED ?= 0
 
-# Binaries record their commit if git is available. These are the flags with which gorun compiles a
-# training program, so packages that both use are compiled once.
+# make, .ci/run and the programs that gorun compiles under them use these flags, and so share one build cache. Images
+# and wheels need -trimpath, and debug information would take a tenth of the compiler's time.
+SHARED_FLAGS := -trimpath -gcflags=all=-dwarf=false
+export GOFLAGS := $(filter-out $(SHARED_FLAGS),$(shell $(GO) env GOFLAGS)) $(SHARED_FLAGS)
+
+# Binaries record their commit if git is available.
 BUILD := $(GO) build -buildvcs=$(shell git status >/dev/null 2>&1 && echo auto || echo false)
 
-# Most tests wait for processes or timers, so twice as many run concurrently as there are CPUs.
-PARALLEL := $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
-TEST     := $(GO) test -vet off -timeout 20m -p $(PARALLEL) -parallel $(PARALLEL)
+# Most tests wait for processes or timers, so twice as many run concurrently as there are CPUs. The limit keeps
+# make test within 8 GB on a large host.
+PARALLEL ?= $(shell n=$$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN); echo $$((n < 3 ? 2 * n : 6)))
+GOTEST   := scripts/lib/private $(GO) test -count 1 -vet off -timeout 20m
+TEST     := $(GOTEST) -p $(PARALLEL) -parallel $(PARALLEL)
 
-.PHONY: build gpu onnxruntime python wheel train test test-all race racing bench openblas soak endings simulate lint fmt generate help clean
+.PHONY: build gpu onnxruntime python wheel train test test-all race bench openblas soak endings simulate lint fmt generate help clean
 
 build: ## build bin/gorun
 	$(BUILD) -o bin/gorun ./launcher/gorun
@@ -28,13 +34,13 @@ onnxruntime: build ## build bin/gorun-onnxruntime, for gorun serve --engine onnx
 
 # The compiler and the tests would otherwise spend up to a third of their time on garbage collection. The limit
 # keeps the largest package from needing more memory to compile than it does by default.
-train test test-all race racing lint: export GOGC = 400
+train test test-all race lint: export GOGC = 400
 train: export GOMEMLIMIT = 1GiB
 
 # The train tag leaves out serving, clusters and the clouds' credential libraries, which halves the build time.
 train: ## train MNIST on 4 ranks of this machine
 	$(BUILD) -tags train -ldflags '-s -w' -o bin/gorun-train ./launcher/gorun
-	GOFLAGS="$$($(GO) env GOFLAGS) -tags=train" bin/gorun-train -np 4 examples/mnist/train.go --epochs 3 --save out/mnist
+	GOFLAGS="$$GOFLAGS -tags=train" bin/gorun-train -np 4 examples/mnist/train.go --epochs 3 --save out/mnist
 
 # Compiling and linking take most of this time, so benchmarks, examples and assembly generators are left to test-all.
 test: ## run the short tests
@@ -49,16 +55,13 @@ test-all: ## run all tests at full size
 # unsafe. Programs are left out, because their concurrent code is in packages that are tested here.
 RACING = $$($(GO) list -f '{{.ImportPath}} {{.Imports}} {{.TestImports}} {{.XTestImports}}' ./... | \
 	grep -E '[[ ](sync|sync/atomic|testing/synctest|unsafe)[] ]' | cut -d ' ' -f 1 | grep -vE '/(launcher/gorun|examples/.*|benchmarks/.*)$$')
-race racing: export CGO_ENABLED = 1
+race: export CGO_ENABLED = 1
 race: export GORACE = atexit_sleep_ms=0
 
 # The command's tests run alone: the detector slows jobs so much that their hosts would seem lost beside other tests.
 race: ## test with the race detector; needs a C compiler
-	$(GO) test -race -vet off -timeout 20m ./launcher/gorun
-	$(GO) test -race -vet off -timeout 20m $(RACING)
-
-racing: # only compile what race needs
-	$(GO) list -buildvcs=false -race -test -export -f '{{""}}' ./launcher/gorun $(RACING)
+	$(GOTEST) -race ./launcher/gorun
+	$(GOTEST) -race $(RACING)
 
 bench: ## build the benchmark programs into bin/
 	$(BUILD) -o bin/ ./benchmarks/...
@@ -85,7 +88,8 @@ simulate: ## run SCHEDULES random fault schedules in simulated time, starting fr
 	$(GO) test ./launcher/job -run '^(TestSchedules|TestIslands|TestMaintenance|TestEndings|TestPauses)$$' -count 1 -timeout 8h -args -schedules $$n -islands $$n -maintenance $$n -endings $$n -seed $$seed && \
 	$(GO) test ./worker -run '^(TestSimulatedJobs|TestASharded.*|TestSharded.*Outlives?Any.*|TestShardedParametersAreWholeOrLost)$$' -count 1 -timeout 8h -args -seeds $$n -seed $$seed
 
-lint: ## run gofumpt, vet and staticcheck, and check import rules and generated files
+lint: ## run shellcheck, gofumpt, vet and staticcheck, and check import rules and generated files
+	scripts/shellcheck
 	@unformatted=$$($(GOFUMPT) -l .) || exit 1; \
 	if [ -n "$$unformatted" ]; then echo "not formatted, run make fmt:"; echo "$$unformatted"; exit 1; fi
 	$(GO) vet ./...

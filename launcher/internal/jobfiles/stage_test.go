@@ -128,6 +128,11 @@ func TestAScriptIsBesideItsFiles(t *testing.T) {
 	t.Chdir(t.TempDir())
 	write(t, "src/main.py", "import lib")
 	write(t, "src/lib.py", "")
+	interpreters := t.TempDir()
+	if err := os.WriteFile(filepath.Join(interpreters, "python3"), nil, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", interpreters)
 	in := Inputs{Program: "python3", Args: []string{"src/main.py"}, Files: []string{"src/lib.py"}}
 	task := offer(t, agents, in)
 	for range 2 { // once per rank

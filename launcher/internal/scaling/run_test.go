@@ -48,7 +48,7 @@ func TestInterruptReportsWhatWasMeasured(t *testing.T) {
 	}()
 	err = Run(Config{
 		Plan:  Plan{Program: "train.go", Ranks: Sizes{1, 2}, Warmup: 1, Steps: 1, Repeats: 2},
-		Gorun: filepath.Join(dir, "gorun"), StartTimeout: time.Minute, Environ: os.Environ(),
+		Gorun: filepath.Join(dir, "gorun"), StartTimeout: time.Minute, Environ: []string{"PATH=" + os.Getenv("PATH")},
 		Plot: "plot.svg", Stdout: out, Stderr: out,
 	}, signals)
 	refusal, ok := errors.AsType[*words.Refusal](err)

@@ -1,113 +1,99 @@
-// Command promises lists the incompatible changes between the APIs of two versions of a module. scripts/promises runs
-// it as
+// Command promises checks that programs written for earlier releases still compile. scripts/promises runs it in the
+// module's root directory as
 //
-//	go run ./internal/tools/promises RELEASE CURRENT APIDIFF...
+//	promises list                print the module's API
+//	promises check RELEASE...    check the module against each release's directory
 //
-// RELEASE and CURRENT are archives written by apidiff -m -w, and APIDIFF is the command line that runs apidiff -m.
+// A release's directory holds
 //
-// On its own, apidiff identifies a type of an internal package by its import path and name. Programs cannot see that
-// path, but they do see the fields and methods of any internal type that the public API exposes. This command therefore
-// treats an internal package that has moved as the same package, and compares the exposed types too.
+//	api.txt       the output of promises list at the release
+//	exceptions    the lines of api.txt that were broken on purpose, each group after a comment with the reason
+//	*/            programs that must still compile
+//
+// A listing has one feature per line, like the files in Go's api directory. A change is compatible if the module still
+// has every feature that the release had.
 package main
 
 import (
 	"errors"
 	"fmt"
-	"go/types"
-	"maps"
+	"io/fs"
 	"os"
-	"os/exec"
-	"path"
-	"regexp"
-	"slices"
+	"path/filepath"
 	"strings"
 )
 
 func main() {
-	if len(os.Args) < 4 {
-		fmt.Fprintln(os.Stderr, "usage: promises RELEASE CURRENT APIDIFF...")
+	var err error
+	switch args := os.Args[1:]; {
+	case len(args) == 1 && args[0] == "list":
+		err = printListing()
+	case len(args) > 1 && args[0] == "check":
+		err = checkReleases(args[1:])
+	default:
+		fmt.Fprintln(os.Stderr, "usage: promises list | promises check RELEASE...")
 		os.Exit(2)
 	}
-	if err := compare(os.Args[1], os.Args[2], os.Args[3:]); err != nil {
-		fmt.Fprintln(os.Stderr, "promises:", err)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-// compare prints the lines of apidiff's report that can affect a program outside the module.
-func compare(releaseFile, currentFile string, apidiff []string) error {
-	release, err := readAPI(releaseFile, nil)
+func printListing() error {
+	m, err := loadModule(nil)
 	if err != nil {
 		return err
 	}
-	current, err := readAPI(currentFile, nil)
-	if err != nil {
-		return err
-	}
-	if release, err = readAPI(releaseFile, moves(release, current)); err != nil {
-		return err
-	}
-	exposed := exposedTypes(release)
-	maps.DeleteFunc(release.packages, func(path string, _ *types.Package) bool { return isInternal(path) && exposed[path] == nil })
-
-	f, err := os.CreateTemp("", "promises")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	if err := errors.Join(release.write(f), f.Close()); err != nil {
-		return err
-	}
-	cmd := exec.Command(apidiff[0], slices.Concat(apidiff[1:], []string{"-incompatible", "-allow-internal", f.Name(), currentFile})...)
-	cmd.Stderr = os.Stderr
-	report, err := cmd.Output()
-	if err != nil {
-		return fmt.Errorf("apidiff: %w", err)
-	}
-	for line := range strings.Lines(string(report)) {
-		if !aboutHiddenName(line, release, exposed) {
-			fmt.Print(line)
-		}
-	}
-	return nil
+	_, err = fmt.Println(strings.Join(list(m), "\n"))
+	return err
 }
 
-// moves maps the old path of each exposed internal package that has moved to its current path. A package has moved if
-// its path is gone and exactly one new internal package has the same name and declares one of its exposed types.
-// In any other case, apidiff reports the package as removed.
-func moves(release, current *api) map[string]string {
-	moved := map[string]string{}
-	for from, names := range exposedTypes(release) {
-		if current.packages[from] != nil {
+// checkReleases checks the module against the releases in dirs, and returns all problems.
+func checkReleases(dirs []string) error {
+	var imports []string
+	programs := map[string]sources{}
+	for _, dir := range dirs {
+		s, err := readSources(os.DirFS(dir))
+		if err != nil {
+			return fmt.Errorf("%s: %w", dir, err)
+		}
+		programs[dir] = s
+		imports = append(imports, s.imports()...)
+	}
+	m, err := loadModule(imports)
+	if err != nil {
+		return err
+	}
+	var problems []error
+	for _, dir := range dirs {
+		if err := checkRelease(m, os.DirFS(dir), programs[dir]); err != nil {
+			problems = append(problems, fmt.Errorf("%s:\n%w", dir, err))
 			continue
 		}
-		var candidates []string
-		for to, p := range current.packages {
-			declared := func(name string) bool { return names[name] }
-			if isInternal(to) && release.packages[to] == nil && path.Base(to) == path.Base(from) && slices.ContainsFunc(p.Scope().Names(), declared) {
-				candidates = append(candidates, to)
-			}
-		}
-		if len(candidates) == 1 {
-			moved[from] = candidates[0]
-		}
+		fmt.Printf("programs written for %s compile\n", filepath.Base(dir))
 	}
-	return moved
+	return errors.Join(problems...)
 }
 
-// subject matches the package and the top-level name in a line such as "- ./internal/x.(*T).M: removed".
-var subject = regexp.MustCompile(`^- \.(/[^.: ]+)\.(?:\(\*)?(\w+)`)
-
-// aboutHiddenName reports whether a line of apidiff's report is about an internal name that programs cannot reach.
-func aboutHiddenName(line string, release *api, exposed typeNames) bool {
-	m := subject.FindStringSubmatch(line)
-	if m == nil {
-		return false
+// checkRelease checks m against the files of one release.
+func checkRelease(m *module, release fs.FS, programs sources) error {
+	listing, err := fs.ReadFile(release, "api.txt")
+	if err != nil {
+		return err
 	}
-	pkg, name := release.module+m[1], m[2]
-	return isInternal(pkg) && !exposed[pkg][name]
+	exceptions, err := fs.ReadFile(release, "exceptions")
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if len(lines(listing)) == 0 {
+		return errors.New("api.txt is empty")
+	}
+	_, err = programs.check(m.path, m.packages)
+	return errors.Join(applyExceptions(missing(lines(listing), m), lines(exceptions)), err)
 }
 
-func isInternal(importPath string) bool {
-	return slices.Contains(strings.Split(importPath, "/"), "internal")
+// lines returns the lines of text that are not empty.
+func lines(text []byte) []string {
+	return strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' || r == '\r' })
 }

@@ -11,7 +11,7 @@ from typing import Any
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 from hatchling.metadata.plugin.interface import MetadataHookInterface
 
-NEXT_RELEASE = "0.3.0"
+NEXT_RELEASE = "0.4.0"
 
 
 class Version(MetadataHookInterface):  # type: ignore[misc]

@@ -13,7 +13,7 @@ import (
 )
 
 // nextRelease is the version under development. CHANGELOG.md and python/hatch_build.py name it too.
-const nextRelease = "0.3.0"
+const nextRelease = "0.4.0"
 
 // pseudoVersion matches the end of the version that Go gives to an untagged commit: a time and the commit's hash.
 var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})$`)

@@ -101,6 +101,7 @@ func measureLauncher(b *testing.B, np int) {
 				return
 			}
 		}
+		must(lines.Err())
 		b.Fatalf("the ranks have exited before the %s was complete", phase)
 	}
 	report("start")

@@ -8,7 +8,7 @@ for file; do models+=("$(realpath "$file")"); done
 cd "$(dirname "$0")/../.."
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
-library=$(scripts/lib/onnxlibrary "$scratch")
+library=$(scripts/lib/onnxlibrary)
 CGO_ENABLED=0 "${GO:-go}" build -buildvcs=false -tags onnxruntime -o "$scratch/onnx" ./benchmarks/onnx
 threads=${THREADS:-1}
 taskset -c "0-$((threads - 1))" "$scratch/onnx" -library "$library" -threads "$threads" -rounds "${ROUNDS:-10}" "${models[@]}"

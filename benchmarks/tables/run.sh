@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Compares gorun's tabular learners with other libraries. The flags are those of main.go. Libraries that PYTHON
-# lacks are installed into bin/. Needs Linux, dataset-fashion-mnist, a C++ compiler for hnswlib, and Java for
-# Spark.
+# lacks are installed into the tool cache. Needs Linux, dataset-fashion-mnist, a C++ compiler for hnswlib, and
+# Java for Spark.
 set -euo pipefail
 # These variables can restrict OpenBLAS, which the other libraries use, to kernels for older CPUs.
 unset OPENBLAS_CORETYPE OPENBLAS_L2_SIZE

@@ -1,4 +1,4 @@
-# All tests, including the race detector, simulated clusters, Python and fuzzing.
+# The gate and all suites.
 name: nightly
 
 on:
@@ -10,9 +10,9 @@ permissions:
   contents: read
 
 jobs:
-  full:
+  all:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 180
     # .ci/run installs Debian 12 packages. The cluster tests create network namespaces, which needs
     # a privileged container, and they check that no process is left, which needs an init process.
     container:
@@ -23,4 +23,8 @@ jobs:
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
+      - run: .ci/run all

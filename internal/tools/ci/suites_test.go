@@ -55,28 +55,28 @@ func TestSuitesNameExistingFiles(t *testing.T) {
 
 func TestTouchedSuites(t *testing.T) {
 	repository := fstest.MapFS{
-		"Makefile":            {Data: []byte("lint: ## check\n\tscripts/check\n\nother:\n\tscripts/unused\n")},
-		"scripts/check":       {},
-		"scripts/unused":      {},
-		"scripts/e2e/job":     {Data: []byte("# Like scripts/unused.\n\"$here/../lib/hosts\" up\n")},
-		"scripts/lib/hosts":   {Data: []byte(". scripts/lib/network\n")},
-		"scripts/lib/network": {Data: []byte("scripts/lib/hosts down\n")},
+		"Makefile":          {Data: []byte("lint: ## check\n\tscripts/generated\n\nother:\n\tscripts/wheel\n")},
+		"scripts/generated": {},
+		"scripts/wheel":     {},
+		"scripts/e2e/lease": {Data: []byte("# Like scripts/wheel.\n\"$here/../lib/slurm\" up\n")},
+		"scripts/lib/slurm": {Data: []byte(". scripts/hosts\n")},
+		"scripts/hosts":     {Data: []byte("scripts/lib/slurm down\n")},
 	}
 	suites := []suite{
 		{name: "gate", paths: []string{"worker"}},
 		{name: "code", paths: []string{"worker", "README.md"}, steps: []step{{command: "make lint"}}},
-		{name: "jobs", paths: []string{"worker/dist", "docs/tutorials"}, steps: []step{{command: "scripts/e2e/job --short"}}},
+		{name: "jobs", paths: []string{"worker/dist", "docs/tutorials"}, steps: []step{{command: "scripts/e2e/lease --short"}}},
 	}
 	for file, want := range map[string]string{
-		"worker/step.go":          "code",
-		"worker/dist/job.go":      "code jobs",
-		"workers/step.go":         "",
-		"worker/README.md":        "",
-		"README.md":               "code",
-		"docs/tutorials/first.md": "jobs",
-		"scripts/check":           "code",
-		"scripts/lib/network":     "jobs",
-		"scripts/unused":          "",
+		"worker/step.go":                "code",
+		"worker/dist/job.go":            "code jobs",
+		"workers/step.go":               "",
+		"worker/README.md":              "",
+		"README.md":                     "code",
+		"docs/tutorials/first-model.md": "jobs",
+		"scripts/generated":             "code",
+		"scripts/hosts":                 "jobs",
+		"scripts/wheel":                 "",
 	} {
 		got, err := touchedSuites(repository, suites, []string{file})
 		if err != nil || strings.Join(got, " ") != want {

@@ -35,7 +35,7 @@ type watchdog struct {
 
 	mu      sync.Mutex
 	records map[recordKey]*record
-	relayed map[recordKey]*[relayedLen]*report // the last reports relayed for each lane, by sequence number
+	relayed map[recordKey]*[relayedLen]relayedReport // the last reports relayed for each lane, by sequence number
 	found   []*record
 }
 
@@ -50,6 +50,12 @@ const historyLen = 256
 // relayedLen is the number of consecutive operations in which ranks can be blocked without their reports being
 // relayed repeatedly.
 const relayedLen = 8
+
+// A relayedReport is a report that this rank has passed on, if valid is set.
+type relayedReport struct {
+	report
+	valid bool
+}
 
 // A record holds the current and recent operations of one lane, for the watchdog and the flight recorder.
 type record struct {
@@ -77,7 +83,7 @@ func newWatchdog(c *core, size int) *watchdog {
 	w := &watchdog{
 		core: c, size: size, began: time.Now(),
 		wake: make(chan struct{}, 1), stop: make(chan struct{}),
-		records: map[recordKey]*record{}, relayed: map[recordKey]*[relayedLen]*report{},
+		records: map[recordKey]*record{}, relayed: map[recordKey]*[relayedLen]relayedReport{},
 	}
 	if size < 2 {
 		return w
@@ -230,12 +236,12 @@ func (w *watchdog) handle(r report, from *link) {
 	pass := false
 	if len(w.links) > 1 {
 		if w.relayed[r.key] == nil {
-			w.relayed[r.key] = new([relayedLen]*report)
+			w.relayed[r.key] = new([relayedLen]relayedReport)
 		}
 		// Many ranks may be blocked in the same operation. Relaying one rank's reports is enough.
 		last := &w.relayed[r.key][r.tag.Seq%relayedLen]
-		if pass = *last == nil || (*last).tag != r.tag || (*last).rank == r.rank; pass {
-			*last = new(r)
+		if pass = !last.valid || last.tag != r.tag || last.rank == r.rank; pass {
+			*last = relayedReport{report: r, valid: true}
 		}
 	}
 	w.mu.Unlock()

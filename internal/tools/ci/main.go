@@ -35,7 +35,7 @@ func runCommand(suites []suite, args []string) int {
 		return 64
 	}
 	if len(steps) == 0 {
-		fmt.Println("The changes touch no suite. Run the gate: .ci/run")
+		fmt.Printf("No file that a suite checks has changed since %s. Run the gate: .ci/run\n", args[len(args)-1])
 		return 0
 	}
 	if err := adoptOrphans(); err != nil {

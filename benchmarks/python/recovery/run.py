@@ -24,7 +24,8 @@ from typing import NamedTuple
 
 HERE = pathlib.Path(__file__).resolve().parent
 RANKS = 4
-GORUN = [os.environ.get("GORUN", str(HERE.parents[2] / "bin/gorun")), "-np", str(RANKS), "--spares", "1", "--restarts", "1000"]
+COLD = [os.environ.get("GORUN", str(HERE.parents[2] / "bin/gorun")), "-np", str(RANKS), "--restarts", "1000"]
+GORUN = [*COLD, "--spares", "1"]
 TORCHRUN = [sys.executable, "-m", "torch.distributed.run", "--standalone", f"--nproc-per-node={RANKS}", "--max-restarts=9", "--monitor-interval=0.1"]
 CASES = {
     "ddp": [*GORUN, str(HERE / "loop.py"), "ddp"],
@@ -32,6 +33,7 @@ CASES = {
     "trainer": [*GORUN, str(HERE / "trainer.py")],
     "horovod": [*GORUN, str(HERE / "horovod_api.py")],
     "warm-restart": [*GORUN, str(HERE / "plain.py")],
+    "restart": [*COLD, str(HERE / "plain.py")],
     "torchrun": [*TORCHRUN, str(HERE / "plain.py")],
     "torchft": [sys.executable, str(HERE / "replicas.py"), str(RANKS), "60000"],  # the default of torchft_lighthouse
     "torchft-100ms": [sys.executable, str(HERE / "replicas.py"), str(RANKS), "100"],

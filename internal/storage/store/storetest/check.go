@@ -68,7 +68,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	r.Header.Del("Expect") // already handled
-	s.store.ServeHTTP(w, r)
+	s.execute(w, r)
 }
 
 func (s *Server) checkS3(r *http.Request, body []byte) errorResponse {

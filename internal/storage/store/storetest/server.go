@@ -4,13 +4,16 @@ package storetest
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"sync"
+	"time"
 
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
@@ -44,11 +47,15 @@ type Server struct {
 	scheme   string
 	store    http.Handler // backend, without faults or authentication
 	emulator *emulator    // external emulator, if any
+	killing  sync.RWMutex // held by Restart, and shared by writes to the backend
 
 	mu    sync.Mutex
 	fault func(n int, r *http.Request) Fault
 	n     int
 }
+
+// connKey is the context key of a request's net.Conn.
+type connKey struct{}
 
 // New starts an S3 store. The caller must close it.
 func New() *Server { return Start("s3") }
@@ -73,6 +80,7 @@ func Start(scheme string) *Server {
 	}
 	s.Server = httptest.NewUnstartedServer(s)
 	s.Config.ErrorLog = quiet()
+	s.Config.ConnContext = func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) }
 	s.Start()
 	return s
 }
@@ -94,7 +102,22 @@ func (s *Server) Restart() {
 	if s.emulator != nil {
 		s.emulator.restart()
 	}
+	s.killing.Lock()
+	defer s.killing.Unlock()
 	s.CloseClientConnections()
+}
+
+// execute passes a request to the backend. A handler outlives Restart, unlike a killed process, so execute discards a
+// write whose connection Restart has closed.
+func (s *Server) execute(w http.ResponseWriter, r *http.Request) {
+	if conn, ok := r.Context().Value(connKey{}).(net.Conn); ok && r.Method != http.MethodGet {
+		s.killing.RLock()
+		defer s.killing.RUnlock()
+		if conn.SetWriteDeadline(time.Time{}) != nil { // fails only on a closed connection
+			panic(http.ErrAbortHandler)
+		}
+	}
+	s.store.ServeHTTP(w, r)
 }
 
 // Close stops the store and deletes its data.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/net/address"
+	"github.com/gorun-ml/gorun/internal/net/keepalive"
 	"github.com/gorun-ml/gorun/internal/sys/checksum"
 )
 
@@ -142,8 +143,9 @@ func dialControl(ctx context.Context, addr string, creds credentials) (*tls.Conn
 func dialNamed(ctx context.Context, at, addr string, creds credentials) (*tls.Conn, error) {
 	bounded, cancel := context.WithTimeout(ctx, dialBound)
 	defer cancel()
-	c, err := (&net.Dialer{KeepAliveConfig: keepAlive}).DialContext(bounded, "tcp", at)
+	c, err := new(net.Dialer).DialContext(bounded, "tcp", at)
 	if err == nil {
+		keepalive.Set(c, keepalive.Short)
 		t := tls.Client(c, creds.client)
 		if err = t.HandshakeContext(bounded); err == nil {
 			return t, nil
@@ -329,6 +331,7 @@ func (c *Client) start(ctx context.Context, host string, r startRequest) (*Agent
 	if err != nil {
 		return nil, fmt.Errorf("host %s: %w", host, err)
 	}
+	keepalive.Set(t, keepalive.Long)
 	stop := context.AfterFunc(ctx, func() { _ = t.SetDeadline(time.Unix(1, 0)) })
 	_ = t.SetDeadline(time.Now().Add(startBound))
 	r.Digest, r.Version, r.Platform = sum, c.caller.Version, platform()

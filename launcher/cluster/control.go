@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/net/keepalive"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
@@ -20,9 +21,6 @@ const (
 	answerBound = 2 * time.Second // write timeout for a response
 	acceptPause = 50 * time.Millisecond
 )
-
-// keepAlive breaks a connection within 3.5 s if its peer disappears silently.
-var keepAlive = net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 3}
 
 // accept serves connections until the listener is closed, and returns once all of them have ended.
 func (d *Daemon) accept(ctx context.Context) {
@@ -62,11 +60,7 @@ func (d *Daemon) accept(ctx context.Context) {
 
 // admit authenticates a connection with a TLS handshake, within handshakeBound.
 func (d *Daemon) admit(ctx context.Context, c net.Conn) (*tls.Conn, error) {
-	if t, ok := c.(*net.TCPConn); ok {
-		if err := t.SetKeepAliveConfig(keepAlive); err != nil {
-			return nil, err
-		}
-	}
+	keepalive.Set(c, keepalive.Short)
 	ctx, cancel := context.WithTimeout(ctx, handshakeBound)
 	defer cancel()
 	t := tls.Server(c, d.creds.server)
@@ -114,6 +108,7 @@ func (d *Daemon) serveConn(ctx context.Context, t *tls.Conn) {
 		}
 		switch {
 		case r.Start != nil:
+			keepalive.Set(t, keepalive.Long)
 			command, lacks, err := d.commandFor(*r.Start)
 			if err != nil {
 				refused := refuse(err)
@@ -231,7 +226,7 @@ func (d *Daemon) run(ctx context.Context, t *tls.Conn, r startRequest, command [
 		d.childExited(c)
 		close(given)
 	})
-	_ = t.SetReadDeadline(time.Time{}) // keepAlive detects a client that disappears
+	_ = t.SetReadDeadline(time.Time{}) // TCP keepalive detects a client that disappears
 	left := make(chan struct{})
 	listening.Go(func() {
 		defer close(left)

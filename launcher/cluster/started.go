@@ -7,6 +7,8 @@ import (
 	"io"
 	"sync"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/net/keepalive"
 )
 
 // An Agent is a client's handle on a job agent that it started on a host.
@@ -46,7 +48,8 @@ func (a *Agent) listen() {
 	}
 }
 
-// Ended returns a channel that is closed when the job agent has exited or its daemon is unreachable.
+// Ended returns a channel that is closed when the job agent has exited, its daemon has closed the connection, or
+// its host has been silent for two minutes.
 func (a *Agent) Ended() <-chan struct{} { return a.over }
 
 // Err returns why the job agent ended. It returns nil if the exit was requested or had status 0.
@@ -62,6 +65,7 @@ func (a *Agent) Close() error {
 		a.mu.Lock()
 		a.asked = true
 		a.mu.Unlock()
+		keepalive.Set(a.conn, keepalive.Short) // don't wait for a silent host
 		// Errors are ignored, because the daemon also stops the job agent if the connection breaks.
 		_ = a.conn.SetWriteDeadline(time.Now().Add(answerBound))
 		_ = writeFrame(a.conn, request{End: true})

@@ -47,9 +47,6 @@ const (
 	sayEvery       = 30 * time.Second
 )
 
-// keepAlive breaks a connection within four seconds if its peer disappears silently.
-var keepAlive = net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 3}
-
 // NodeName returns the host name that a job uses for a node, regardless of the node's address.
 func NodeName(index int) string { return "node-" + strconv.Itoa(index) }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/net/keepalive"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
@@ -117,6 +118,7 @@ func (l *Lobby) serve(c *link) {
 	hangUp := func() { _ = c.Close() } // the exchange is over
 	defer hangUp()
 	defer context.AfterFunc(l.life, hangUp)()
+	keepalive.Set(c.Conn, keepalive.Short)
 	m, err := c.first()
 	if err != nil || m.Kind != kindHello {
 		return
@@ -152,6 +154,7 @@ func (l *Lobby) admit(index int, g *connectedNode) (stays bool) {
 		case l.over != nil:
 			g.send(*l.over)
 		case other != nil:
+			keepalive.Set(other.Conn, keepalive.Short) // the platform has replaced that node, so its silence is final
 			g.send(message{Kind: kindBusy, Text: fmt.Sprintf("%s is already connected from %s", NodeName(index), hostOf(other.RemoteAddr()))})
 		default:
 			l.nodes[index], l.addr, stays = g, hostOf(g.LocalAddr()), true

@@ -13,6 +13,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/net/address"
+	"github.com/gorun-ml/gorun/internal/net/keepalive"
 	"github.com/gorun-ml/gorun/internal/net/pinned"
 	"github.com/gorun-ml/gorun/internal/sys/awake"
 	"github.com/gorun-ml/gorun/launcher/words"
@@ -128,10 +129,11 @@ func (n Node) arrive(leave context.Context, within time.Duration, again bool) (*
 // connect dials node 0, sends this node's hello message, and returns the connection and node 0's answer. The
 // context until bounds the dial, and ctx bounds the exchange that follows.
 func (n Node) connect(ctx, until context.Context) (_ *link, answer message, err error) {
-	raw, err := address.Await(until, net.Dialer{KeepAliveConfig: keepAlive}, n.first())
+	raw, err := address.Await(until, net.Dialer{}, n.first())
 	if err != nil {
 		return nil, answer, err
 	}
+	keepalive.Set(raw, keepalive.Short)
 	config := n.ends().Client
 	config.ServerName = n.name() // lets node 0 name the node if the keys differ
 	l := newLink(tls.Client(raw, config))
@@ -200,9 +202,11 @@ func (n Node) followOrders(ctx, leave context.Context, l *link) error {
 			case m.Kind == kindStart && agent == nil:
 				if agent = n.start(leave, l, m.Letter); agent != nil {
 					ended = agent.Ended()
+					keepalive.Set(l.Conn, keepalive.Long)
 				}
 			}
 		case <-ended:
+			keepalive.Set(l.Conn, keepalive.Short) // node 0 may have moved to another address
 			l.send(endedBy(agent.Err()))
 			agent, ended = nil, nil
 		case <-asked:

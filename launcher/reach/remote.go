@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/net/keepalive"
 )
 
 // stopWithin is how long a node may take to stop its agent. The node's own timeout for the agent is shorter.
@@ -43,6 +45,7 @@ func (l *Lobby) Start(ctx context.Context, name string, config []byte) (*Remote,
 	if err != nil {
 		return nil, fmt.Errorf("%s: the node has disconnected: %w", name, err)
 	}
+	keepalive.Set(r.link.Conn, keepalive.Long)
 	r.link.send(message{Kind: kindStart, Letter: config})
 	select {
 	case <-r.ready:
@@ -62,6 +65,7 @@ func (g *connectedNode) lose(why error) {
 		return
 	}
 	g.agent = nil
+	keepalive.Set(g.Conn, keepalive.Short)
 	if !r.closing.Load() {
 		r.err = why
 	}

@@ -216,6 +216,9 @@ func (a JobAgent) spec(
 	if _, err := fmt.Fprintln(a.Out, AgentReady); err != nil {
 		return spec, fmt.Errorf("standard output: %w", err)
 	}
+	if l.Agent == "" { // the launcher may still be uploading gorun to other hosts; the wait ends if it disconnects
+		ctx = context.WithoutCancel(ctx)
+	}
 	orders, err := c.Orders(ctx, l.agentName(), 0)
 	if err != nil {
 		return spec, err
@@ -234,8 +237,10 @@ func (a JobAgent) spec(
 			return spec, errors.Join(err, c.News(ctx, control.AgentNews{Host: l.agentName(), Refused: err.Error()}))
 		}
 	}
-	// Fetching has no timeout, because files may be large. It fails if the launcher disconnects.
 	stager := jobfiles.NewStager(folder, "", func(digest string, w io.Writer) error { return c.Fetch(context.Background(), digest, w) })
+	if l.Agent == "" {
+		stager.ReportProgress(l.Host, "", func(n control.AgentNews) error { return c.News(ctx, n) })
+	}
 	if spec.offers, err = stager.FetchAll(spec.Task); err != nil {
 		return spec, err
 	}
@@ -361,7 +366,7 @@ func (k *coordinator) run(
 		var background sync.WaitGroup
 		defer background.Wait()
 		defer end()
-		remote := newRemoteAgents(k.l, func(job.Event) {}, nil, 0)
+		remote := newRemoteAgents(k.l, func(job.Event) {}, nil)
 		agentCfg := agentConfig{Job: l.Job, Gossip: k.spec.Keepers.gossip(), Secret: secret[:], Version: l.Version, NICs: l.NICs, Spot: l.Spot, Lasting: true}
 		background.Go(func() { remote.recruit(backgroundCtx, k.recruits, agentCfg) })
 		background.Go(func() { k.refresh(backgroundCtx, agentCfg) })

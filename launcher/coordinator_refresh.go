@@ -47,7 +47,7 @@ func (k *coordinator) refresh(ctx context.Context, config agentConfig) {
 			k.changing.Lock()
 			k.reconfigure(within, there, "")
 			k.changing.Unlock()
-			k.startReplica(within, there, again, config)
+			k.startReplica(ctx, there, again, config) // an upload of gorun may take longer than changeWithin
 		}
 		cancel()
 	}

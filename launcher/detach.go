@@ -39,7 +39,7 @@ func (l *launch) detach(signals <-chan os.Signal) (job.Verdict, error) {
 	if err := l.checkReadable(); err != nil {
 		return job.Verdict{}, err
 	}
-	ctx, cancel := context.WithCancelCause(context.Background())
+	ctx, cancel := context.WithCancelCause(l.out.Log.WithContext(context.Background()))
 	defer cancel(nil)
 	left := make(chan struct{})
 	defer close(left)
@@ -83,7 +83,7 @@ func (l *launch) detach(signals <-chan os.Signal) (job.Verdict, error) {
 		return job.Verdict{}, err
 	}
 	l.brokers = spec.Keepers.brokers
-	agents := newRemoteAgents(l, ended, map[string]control.AgentHello{}, len(l.sites.others))
+	agents := newRemoteAgents(l, ended, map[string]control.AgentHello{})
 	defer agents.close()
 	failed := agents.boot(ctx, l.sites.others, agentConfig{
 		Job: l.job, Broker: spec.Keepers.brokers(""), Gossip: spec.Keepers.gossip(), Secret: secret[:],
@@ -114,7 +114,7 @@ func (l *launch) startCoordinators(
 	own := *l
 	own.Reach = Reach{Each: l.Reach.Keep, Addr: l.Reach.Addr}
 	names := l.coordinatorHosts()
-	c = newRemoteAgents(&own, ended, map[string]control.AgentHello{}, len(names))
+	c = newRemoteAgents(&own, ended, map[string]control.AgentHello{})
 	accepted := make(chan control.AgentNews, len(names))
 	c.agents, err = hub.ServeAgents(func(n control.AgentNews) error {
 		switch {
@@ -130,15 +130,13 @@ func (l *launch) startCoordinators(
 	if err != nil {
 		return spec, c, err
 	}
-	within, cancel := context.WithTimeoutCause(ctx, helloTimeout, fmt.Errorf("no response from its coordinator within %v", helloTimeout))
-	defer cancel()
 	defer l.startProbe()()
-	failed := c.boot(within, names, agentConfig{
+	failed := c.boot(ctx, names, agentConfig{
 		Probe: l.probe, Job: l.job, Broker: l.broker, Secret: secret[:],
 		Version: l.Version, NICs: l.NICs, Lasting: true, Keeper: true,
 	})
 	if len(failed) == 0 {
-		failed = c.await(within, names)
+		failed = c.await(ctx, names)
 	}
 	if len(failed) > 0 {
 		return spec, c, rootCause(ctx, failed.refusal())

@@ -352,6 +352,7 @@ func (h *hostAgent) awaitReceipt() bool {
 // the launcher.
 func (h *hostAgent) start(o control.StartOrder) {
 	pid := 0
+	h.stager.ReportProgress(h.host, o.Member, h.news)
 	spec, err := h.stager.Stage(o.Task)
 	if err == nil {
 		spec.Member, spec.Rank, spec.Warm = o.Member, o.Rank, o.Warm

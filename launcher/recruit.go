@@ -18,7 +18,7 @@ import (
 
 const (
 	recruitEvery      = 500 * time.Millisecond // interval between searches for usable hosts
-	recruitTimeout    = 15 * time.Second       // timeout for a search, or for an agent to become ready
+	recruitTimeout    = 15 * time.Second       // timeout for a search
 	recruitBackoff    = 2 * time.Second        // initial backoff after a host fails; it doubles each time
 	recruitMaxBackoff = time.Minute
 	recruitStagger    = time.Second     // wait for a host before trying the next one concurrently
@@ -47,7 +47,7 @@ func (c *remoteAgents) recruit(ctx context.Context, recruits func() job.Recruiti
 	}
 	tick := time.NewTicker(recruitEvery)
 	defer tick.Stop()
-	s := recruiter{remote: c, config: l, again: map[string]time.Time{}, tries: map[string]int{}}
+	s := recruiter{remote: c, config: l, starting: map[string]bool{}, again: map[string]time.Time{}, tries: map[string]int{}}
 	defer s.busy.Wait()
 	for {
 		_, changed := arrived()
@@ -76,9 +76,10 @@ type recruiter struct {
 	retryAt  time.Time   // when to retry failed notifications
 	busy     sync.WaitGroup
 
-	mu    sync.Mutex
-	again map[string]time.Time // earliest next attempt, by host
-	tries map[string]int       // consecutive failures, by host
+	mu       sync.Mutex
+	starting map[string]bool      // hosts with an attempt in progress
+	again    map[string]time.Time // earliest next attempt, by host
+	tries    map[string]int       // consecutive failures, by host
 }
 
 // shrink tells the cluster's hosts about the slots that the job has released, so that other jobs can use them. It
@@ -131,9 +132,7 @@ func (s *recruiter) startBatch(ctx context.Context, found []hosts.Host, want *jo
 		l.Host, l.Agent, l.Slots = h.Name, h.Name+"+"+nonce(), min(h.Slots, slots)
 		asked, slots = asked+1, slots-l.Slots
 		s.busy.Go(func() {
-			within, cancel := context.WithTimeout(ctx, recruitTimeout)
-			defer cancel()
-			well := s.remote.startAgent(within, h.Name, l) == nil
+			well := s.remote.startAgent(ctx, h.Name, l) == nil
 			s.tried(h.Name, well)
 			if !well {
 				l.Slots = 0
@@ -159,11 +158,10 @@ func (s *recruiter) startBatch(ctx context.Context, found []hosts.Host, want *jo
 func (s *recruiter) reserve(host string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := time.Now()
-	if now.Before(s.again[host]) {
+	if s.starting[host] || time.Now().Before(s.again[host]) {
 		return false
 	}
-	s.again[host] = now.Add(recruitMaxBackoff)
+	s.starting[host] = true
 	return true
 }
 
@@ -172,6 +170,7 @@ func (s *recruiter) reserve(host string) bool {
 func (s *recruiter) tried(host string, well bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	delete(s.starting, host)
 	if well {
 		delete(s.tries, host)
 		s.again[host] = time.Now().Add(helloWithin) // by then the host has joined the job

@@ -3,6 +3,7 @@ package launcher
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,7 +23,7 @@ func scouted(ctx context.Context, boot func(ctx context.Context, host string) er
 		return nil, boot(ctx, names[0])
 	}
 	want := func() job.Recruiting { return job.Recruiting{Slots: 2} }
-	newRemoteAgents(l, func(job.Event) {}, nil, 0).recruit(ctx, want, agentConfig{Lasting: true})
+	newRemoteAgents(l, func(job.Event) {}, nil).recruit(ctx, want, agentConfig{Lasting: true})
 }
 
 // unreachable fails as slowly as ssh does for a host that is down.
@@ -100,6 +101,22 @@ func TestAnUnreachableHostIsLeftAlone(t *testing.T) {
 		}, "x1")
 		if want == recruitBackoff {
 			t.Error("it is never tried again")
+		}
+	})
+}
+
+func TestRecruitWaitsForASlowUpload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		var attempts atomic.Int32
+		scouted(ctx, func(ctx context.Context, _ string) error {
+			attempts.Add(1)
+			<-ctx.Done()
+			return context.Cause(ctx)
+		}, "slow")
+		if n := attempts.Load(); n != 1 {
+			t.Errorf("the upload began %d times, want once", n)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package launcher
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -31,7 +32,8 @@ type Booted interface {
 }
 
 // A Boot starts a job agent on each named host and sends it config. ranks[i] is the number of ranks for names[i].
-// There is one implementation for each way of reaching hosts.
+// There is one implementation for each way of reaching hosts. It must time out by itself, because only it can tell
+// whether an upload is making progress. It reports that progress to the zerolog logger of ctx.
 type Boot func(ctx context.Context, names []string, ranks []int, config []byte) (Booted, error)
 
 // Reach describes how to start agents on a job's other hosts, and how to query the cluster.
@@ -77,7 +79,7 @@ type Reach struct {
 }
 
 const (
-	helloTimeout = 30 * time.Second // timeout for all agents' hello messages
+	helloTimeout = 30 * time.Second // timeout for the hello messages of agents that have started
 )
 
 var errNoReach = errors.New("there is no way to start an agent on it")
@@ -161,23 +163,22 @@ type remoteAgents struct {
 
 	folders *jobfiles.Receiver
 
-	mu     sync.Mutex
-	hello  map[string]control.AgentHello
-	skew   map[string]time.Duration // each host's clock skew at the time of its hello
-	all    chan struct{}            // closed when all expected hellos have arrived
-	wanted int
-	booted []Booted
-	paused chan string // agents that have paused their ranks
-	late   []string    // names of agents started after the job began
-	ending bool
-	watch  sync.WaitGroup
+	mu      sync.Mutex
+	hello   map[string]control.AgentHello
+	skew    map[string]time.Duration // each host's clock skew at the time of its hello
+	greeted chan struct{}            // signaled when a hello has arrived
+	booted  []Booted
+	paused  chan string // agents that have paused their ranks
+	late    []string    // names of agents started after the job began
+	ending  bool
+	watch   sync.WaitGroup
 }
 
-// newRemoteAgents returns a remoteAgents that waits for the given number of agents (wanted) to register. It stores
-// their hello messages in the map hello, and passes their events to tell.
-func newRemoteAgents(l *launch, tell func(job.Event), hello map[string]control.AgentHello, wanted int) *remoteAgents {
+// newRemoteAgents returns a remoteAgents that stores the agents' hello messages in the map hello, and passes their
+// events to tell.
+func newRemoteAgents(l *launch, tell func(job.Event), hello map[string]control.AgentHello) *remoteAgents {
 	return &remoteAgents{
-		launch: l, post: tell, hello: hello, skew: map[string]time.Duration{}, all: make(chan struct{}), wanted: wanted, paused: make(chan string, pauseAckBuffer),
+		launch: l, post: tell, hello: hello, skew: map[string]time.Duration{}, greeted: make(chan struct{}, 1), paused: make(chan string, pauseAckBuffer),
 		folders: jobfiles.NewReceiver(jobfiles.Destination{
 			Dir: l.dir, Job: l.job, Began: l.began, AddVersion: l.AddVersion, Note: l.out.Note, Warn: l.out.Warn,
 		}),
@@ -188,28 +189,23 @@ func newRemoteAgents(l *launch, tell func(job.Event), hello map[string]control.A
 // fails, all are stopped, and the error lists every host that failed.
 func (l *launch) startAgents(ctx context.Context, hub *control.Hub, s *sites, gossip string, secret []byte, tell func(job.Event)) (c *remoteAgents, err error) {
 	defer func() { err = l.sourced(err) }()
-	c = newRemoteAgents(l, tell, s.hello, len(s.others))
+	c = newRemoteAgents(l, tell, s.hello)
 	if len(s.others) == 0 && !l.elastic() {
 		return c, nil
-	}
-	if len(s.others) == 0 {
-		close(c.all) // no hellos are expected
 	}
 	if c.agents, err = hub.ServeAgents(c.news); err != nil {
 		return nil, err
 	}
-	within, cancel := awake.WithTimeoutCause(ctx, helloTimeout, fmt.Errorf("no response from its agent within %v", helloTimeout))
-	defer cancel()
 	if len(s.others) == 0 {
 		return c, nil
 	}
 	defer l.startProbe()()
-	failed := c.boot(within, s.others, agentConfig{
+	failed := c.boot(l.out.Log.WithContext(ctx), s.others, agentConfig{
 		Probe: l.probe, Job: l.job, Broker: l.broker, Gossip: gossip, Secret: secret,
 		Version: l.Version, NICs: l.NICs, Spot: l.Spot,
 	})
 	if len(failed) == 0 {
-		failed = c.await(within, s.others)
+		failed = c.await(ctx, s.others)
 	}
 	if len(failed) > 0 {
 		c.close()
@@ -343,6 +339,7 @@ func (c *remoteAgents) bootOne(ctx context.Context, boot Boot, names []string, l
 			why = words.Line(err.Error())
 		}
 		for _, host := range names {
+			c.folders.Abandon(cmp.Or(l.Agent, host))
 			if l.Agent != "" {
 				c.post(job.HostLost{Host: l.Agent, Why: strings.TrimPrefix(why, host+": ")})
 				continue
@@ -353,22 +350,30 @@ func (c *remoteAgents) bootOne(ctx context.Context, boot Boot, names []string, l
 	return nil
 }
 
-// await waits until all expected agents have registered with a hello message, or ctx is done. It returns the named
-// hosts that have not registered.
+// await waits until the agents of the named hosts have registered with a hello message, for up to helloTimeout. It
+// returns the hosts that have not registered.
 func (c *remoteAgents) await(ctx context.Context, names []string) (failed failures) {
-	select {
-	case <-c.all:
-		return nil
-	case <-ctx.Done():
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	ctx, cancel := awake.WithTimeoutCause(ctx, helloTimeout, fmt.Errorf("no response from its agent within %v", helloTimeout))
+	defer cancel()
 	for _, host := range names {
-		if _, there := c.hello[host]; !there {
+		for !c.registered(host) && ctx.Err() == nil {
+			select {
+			case <-c.greeted:
+			case <-ctx.Done():
+			}
+		}
+		if !c.registered(host) {
 			failed = append(failed, failure{host, context.Cause(ctx)})
 		}
 	}
 	return failed
+}
+
+func (c *remoteAgents) registered(host string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, there := c.hello[host]
+	return there
 }
 
 // news handles a message from an agent.
@@ -379,11 +384,14 @@ func (c *remoteAgents) news(n control.AgentNews) error {
 		if _, again := c.hello[n.Host]; !again {
 			c.skew[n.Host] = time.Duration((n.Hello.Now - float64(time.Now().UnixMicro())/1e6) * float64(time.Second))
 			c.hello[n.Host] = *n.Hello
-			if len(c.hello) == c.wanted {
-				close(c.all)
+			select {
+			case c.greeted <- struct{}{}:
+			default:
 			}
 		}
 		c.mu.Unlock()
+	case n.Fetching != nil && n.Fetching.Member == "":
+		c.launch.out.Note(words.Line(n.Fetching.Line))
 	case n.Paused:
 		select {
 		case c.paused <- n.Host:

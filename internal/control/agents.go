@@ -57,6 +57,7 @@ type LabelOrder struct {
 type AgentNews struct {
 	Host       string           `json:"host"`
 	Hello      *AgentHello      `json:"hello,omitempty"`
+	Fetching   *AgentFetching   `json:"fetching,omitempty"`
 	Started    *AgentStarted    `json:"started,omitempty"`
 	Launched   *AgentLaunched   `json:"launched,omitempty"`
 	NotStarted *AgentNotStarted `json:"not_started,omitempty"`
@@ -107,6 +108,12 @@ type FolderAccess struct {
 	Hidden bool   `json:"hidden,omitempty"` // the agent cannot access the directory
 	Writes bool   `json:"writes,omitempty"` // the agent can create files in the directory
 	Closed string `json:"closed,omitempty"` // a checkpoint in the directory that the agent cannot read
+}
+
+// AgentFetching reports the progress of a slow download of the job's files.
+type AgentFetching struct {
+	Member string `json:"member"` // the worker process that needs them; "" for a coordinator replica
+	Line   string `json:"line"`
 }
 
 // AgentStarted reports that an agent has started a worker process.
@@ -178,6 +185,7 @@ type ordersReply struct {
 type fileRequest struct {
 	Digest string `json:"digest"`
 	Offset int64  `json:"offset"`
+	Bytes  int    `json:"bytes,omitempty"` // maximum size of the piece; 0 for fileBytes
 }
 
 // The response to a request for a piece of a file (fileRequest) starts with one of these bytes, which says what the
@@ -340,7 +348,7 @@ func (a *Agents) file(m *nats.Msg) {
 	if err == nil && !offered {
 		err = errors.New("no such file was offered")
 	}
-	answerPiece(m, file, q.Offset, err)
+	answerPiece(m, file, q, err)
 }
 
 // News delivers an agent's message to the launcher exactly once. If the launcher is not consuming output, News

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 )
 
 // A message holds at most MaxMessage bytes. For a longer response, the hub keeps the data and replies with its
@@ -33,25 +35,28 @@ type content struct {
 	data []byte
 }
 
-// piece returns the response to a fileRequest for the given offset. It consists of a byte that says whether this is
+// piece returns the response to a fileRequest. It consists of a byte that says whether this is
 // the last piece, followed by at most fileBytes bytes of the content.
-func (c content) piece(offset int64) ([]byte, error) {
-	offset = max(offset, 0)
-	answer := make([]byte, 1, 1+fileBytes)
+func (c content) piece(q fileRequest) ([]byte, error) {
+	offset, size := max(q.Offset, 0), fileBytes
+	if q.Bytes > 0 {
+		size = min(q.Bytes, fileBytes)
+	}
+	answer := make([]byte, 1, 1+size)
 	answer[0] = fileData
 	if c.path == "" {
 		from := c.data[min(offset, int64(len(c.data))):]
-		if len(from) <= fileBytes {
+		if len(from) <= size {
 			answer[0] = fileLast
 		}
-		return append(answer, from[:min(len(from), fileBytes)]...), nil
+		return append(answer, from[:min(len(from), size)]...), nil
 	}
 	f, err := os.Open(c.path)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = f.Close() }() // read-only
-	n, err := f.ReadAt(answer[1:1+fileBytes], offset)
+	n, err := f.ReadAt(answer[1:1+size], offset)
 	if errors.Is(err, io.EOF) {
 		answer[0], err = fileLast, nil
 	}
@@ -60,13 +65,15 @@ func (c content) piece(offset int64) ([]byte, error) {
 
 // fetch downloads the content with the given digest to w, and verifies the digest. ask sends one fileRequest.
 func fetch(digest string, w io.Writer, ask func(body []byte) ([]byte, error)) error {
-	sum := sha256.New()
+	sum, pacer := sha256.New(), transfer.NewPacer(fileBytes)
 	for offset, last := int64(0), false; !last; {
-		body, err := encode(fileRequest{Digest: digest, Offset: offset})
+		body, err := encode(fileRequest{Digest: digest, Offset: offset, Bytes: pacer.Bytes()})
 		if err != nil {
 			return err
 		}
+		asked := time.Now()
 		data, err := ask(body)
+		pacer.Observe(time.Since(asked))
 		switch {
 		case err != nil:
 		case len(data) == 0:
@@ -133,14 +140,14 @@ func (l *longAnswers) piece(m *nats.Msg) {
 	if err == nil && !held {
 		err = errors.New("the response has expired")
 	}
-	answerPiece(m, a.content, q.Offset, err)
+	answerPiece(m, a.content, q, err)
 }
 
 // answerPiece responds to a fileRequest with a piece of c, or with err if it is not nil.
-func answerPiece(m *nats.Msg, c content, offset int64, err error) {
+func answerPiece(m *nats.Msg, c content, q fileRequest, err error) {
 	var data []byte
 	if err == nil {
-		data, err = c.piece(offset)
+		data, err = c.piece(q)
 	}
 	if err != nil {
 		data = append([]byte{fileError}, cut(err.Error())...)

@@ -8,6 +8,9 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 )
 
 // A Task specifies the program, arguments and files for all remote ranks of a job. Because it can be large, agents
@@ -91,7 +94,13 @@ func (a *Agents) OfferBytes(data []byte) (digest string) {
 	return digest
 }
 
-// Fetch downloads a file that the launcher has offered to w, and verifies its digest.
+// pieceTimeout is how long Fetch waits before it requests a piece again on the same connection. On a slow link the
+// piece may be queued behind others, and a second copy would lengthen that queue.
+const pieceTimeout = 15 * time.Second
+
+// Fetch downloads a file that the launcher has offered to w, and verifies its digest. It fails if the download stalls.
 func (c *Client) Fetch(ctx context.Context, digest string, w io.Writer) error {
-	return fetch(digest, w, func(body []byte) ([]byte, error) { return c.ask(ctx, subjectFile, body, responseTimeout) })
+	ctx, watchdog := transfer.NewWatchdog(ctx, transfer.StallTimeout, transfer.ErrStalled)
+	defer watchdog.Stop()
+	return fetch(digest, io.MultiWriter(w, watchdog), func(body []byte) ([]byte, error) { return c.ask(ctx, subjectFile, body, pieceTimeout) })
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/net/address"
 	"github.com/gorun-ml/gorun/internal/net/keepalive"
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 	"github.com/gorun-ml/gorun/internal/sys/checksum"
 )
 
@@ -37,9 +38,8 @@ type Client struct {
 }
 
 const (
-	dialBound   = 3 * time.Second  // timeout for connecting to and authenticating a daemon
-	statusBound = 3 * time.Second  // timeout for a response
-	startBound  = 30 * time.Second // timeout for a request to start a job agent
+	dialBound   = 3 * time.Second // timeout for connecting to and authenticating a daemon
+	statusBound = 3 * time.Second // timeout for a response
 )
 
 // Find fetches the list of hosts from the first daemon that responds. It tries the addresses in join (HOST or
@@ -332,12 +332,13 @@ func (c *Client) start(ctx context.Context, host string, r startRequest) (*Agent
 		return nil, fmt.Errorf("host %s: %w", host, err)
 	}
 	keepalive.Set(t, keepalive.Long)
+	ctx, watchdog := transfer.NewWatchdog(ctx, transfer.StallTimeout, fmt.Errorf("host %s: %w: %w", host, ErrLost, transfer.ErrStalled))
+	defer watchdog.Stop()
 	stop := context.AfterFunc(ctx, func() { _ = t.SetDeadline(time.Unix(1, 0)) })
-	_ = t.SetDeadline(time.Now().Add(startBound))
 	r.Digest, r.Version, r.Platform = sum, c.caller.Version, platform()
 	a, err := askStart(t, r)
 	if err == nil && a.Bring {
-		if err = c.send(t, sum); err == nil {
+		if err = c.send(ctx, t, host, sum, watchdog); err == nil {
 			a, err = askStart(t, r)
 		}
 	}
@@ -360,7 +361,6 @@ func (c *Client) start(ctx context.Context, host string, r startRequest) (*Agent
 		_ = t.Close() // also stops the job agent, if one was started
 		return nil, err
 	}
-	_ = t.SetDeadline(time.Time{})
 	agent := &Agent{host: host, conn: t, over: make(chan struct{})}
 	go agent.listen()
 	return agent, nil

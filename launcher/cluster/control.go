@@ -141,7 +141,7 @@ func (d *Daemon) serveConn(ctx context.Context, t *tls.Conn) {
 				return
 			}
 		case r.Program != nil:
-			if err := d.receive(t, *r.Program); err != nil {
+			if err := d.receive(ctx, t, *r.Program); err != nil {
 				d.respond(t, refuse(err))
 				return
 			}

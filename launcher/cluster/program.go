@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"cmp"
+	"context"
 	"crypto/sha256"
 	"crypto/tls"
 	"encoding/hex"
@@ -12,18 +14,16 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 	"github.com/gorun-ml/gorun/internal/sys/checksum"
+	"github.com/gorun-ml/gorun/launcher/internal/logs"
 )
 
 // All hosts of a job must run the same gorun binary, because the protocol between launchers, coordinators and job
 // agents is specific to a version. If a host has a different binary, the client uploads its own, and the host
 // caches it.
 
-const (
-	maxProgramBytes = 1 << 30          // maximum size of a binary, in bytes
-	programBound    = 5 * time.Minute  // timeout for the whole upload
-	programPart     = 30 * time.Second // timeout for each part of the upload
-)
+const maxProgramBytes = 1 << 30 // maximum size of a binary
 
 // A programRequest announces the upload of a gorun binary, whose bytes follow the frame.
 type programRequest struct {
@@ -65,7 +65,7 @@ func (d *Daemon) cachePath(digest string) string {
 }
 
 // receive stores a gorun binary that a client uploads.
-func (d *Daemon) receive(t *tls.Conn, p programRequest) error {
+func (d *Daemon) receive(ctx context.Context, t *tls.Conn, p programRequest) error {
 	held := d.cachePath(p.Digest)
 	if held == "" || p.Bytes < 1 || p.Bytes > maxProgramBytes {
 		return usage("cannot accept an uploaded binary of %d bytes", p.Bytes)
@@ -83,11 +83,12 @@ func (d *Daemon) receive(t *tls.Conn, p programRequest) error {
 		return err
 	}
 	sum := sha256.New()
-	for left := p.Bytes; left > 0 && err == nil; {
-		_ = t.SetReadDeadline(time.Now().Add(programPart))
-		var n int64
-		n, err = io.CopyN(io.MultiWriter(f, sum), t, min(left, maxFrame))
-		left -= n
+	_ = t.SetReadDeadline(time.Time{})
+	ctx, watchdog := transfer.NewWatchdog(ctx, transfer.StallTimeout, transfer.ErrStalled)
+	defer watchdog.Stop()
+	defer context.AfterFunc(ctx, func() { _ = t.SetReadDeadline(time.Unix(1, 0)) })()
+	if _, err = io.CopyN(io.MultiWriter(f, sum, watchdog), t, p.Bytes); err != nil {
+		err = cmp.Or(context.Cause(ctx), err)
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("gorun for host %s: %w", d.o.Name, err)
@@ -103,8 +104,8 @@ func (d *Daemon) receive(t *tls.Conn, p programRequest) error {
 	return nil
 }
 
-// send uploads this gorun binary to a daemon.
-func (c *Client) send(t *tls.Conn, digest string) error {
+// send uploads this gorun binary to the daemon of host, and resets watchdog as it makes progress.
+func (c *Client) send(ctx context.Context, t *tls.Conn, host, digest string, watchdog *transfer.Watchdog) error {
 	f, err := os.Open(c.gorun)
 	if err != nil {
 		return err
@@ -114,15 +115,14 @@ func (c *Client) send(t *tls.Conn, digest string) error {
 	if err != nil {
 		return err
 	}
-	_ = t.SetDeadline(time.Now().Add(programBound))
-	defer func() { _ = t.SetDeadline(time.Now().Add(startBound)) }()
 	if err := writeFrame(t, request{Program: &programRequest{Digest: digest, Bytes: info.Size()}}); err != nil {
 		return err
 	}
-	if _, err := io.CopyN(t, f, info.Size()); err != nil {
+	if _, err := io.CopyN(io.MultiWriter(t, watchdog, logs.BeginUpload(ctx, host, info.Size())), f, info.Size()); err != nil {
 		return err
 	}
 	a, err := readFrame[response](t)
+	watchdog.Reset()
 	if err == nil && a.Refused != nil {
 		err = a.Refused.err()
 	}

@@ -17,6 +17,7 @@ type candidate struct {
 	rank       int // rank in its latest generation; initially its slot
 	host       string
 	pid        int
+	fetching   bool // its agent is downloading the job's files
 	launched   bool // its agent has reported whether it is warm
 	warm       bool // it had imported its libraries before it was started
 	started    time.Time

@@ -17,11 +17,13 @@ func (j *Job) Handle(e Event, now time.Time) []Act {
 	switch e := e.(type) {
 	case Started:
 		if c := j.members[e.Member]; c != nil {
-			c.pid = e.PID
+			c.confirmStart(e.PID, now)
 		}
 		if j.cause != nil && j.cause.member == e.Member { // its exit was reported before its start
 			j.cause.PID = e.PID
 		}
+	case fetching:
+		j.awaitFiles(e)
 	case Launched:
 		j.launched(e)
 	case NotStarted:

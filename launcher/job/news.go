@@ -13,6 +13,8 @@ func EventOf(n control.AgentNews) Event {
 	switch {
 	case n.Started != nil:
 		return Started{n.Started.Member, n.Started.PID}
+	case n.Fetching != nil:
+		return fetching(*n.Fetching)
 	case n.Launched != nil:
 		return Launched(*n.Launched)
 	case n.NotStarted != nil:
@@ -42,6 +44,8 @@ func NewsOf(e Event) *control.AgentNews {
 	switch e := e.(type) {
 	case Started:
 		return &control.AgentNews{Started: &control.AgentStarted{Member: e.Member, PID: e.PID}}
+	case fetching:
+		return &control.AgentNews{Fetching: (*control.AgentFetching)(&e)}
 	case Launched:
 		return &control.AgentNews{Launched: (*control.AgentLaunched)(&e)}
 	case NotStarted:

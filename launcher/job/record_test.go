@@ -16,6 +16,7 @@ func TestRecordsHoldEvents(t *testing.T) {
 	at := time.UnixMicro(1_700_000_000_123_456).UTC()
 	for _, e := range []Event{
 		Started{"1.1", 7},
+		fetching{"1.1", "3 MB so far"},
 		Launched{"1.1", true},
 		NotStarted{"1.1", errors.New("no such file")},
 		Exited{"1.1", Ending{Status: 3}},

@@ -129,7 +129,7 @@ func (j *Job) register(m rendezvous.Member, now time.Time) {
 // mustRegister returns the deadline by which worker process c must call worker.Run, or the zero time if it has
 // none.
 func (j *Job) mustRegister(c *candidate) time.Time {
-	if c.registered || c.exited || c.released || j.phase != training {
+	if c.registered || c.fetching || c.exited || c.released || j.phase != training {
 		return time.Time{}
 	}
 	from := c.started

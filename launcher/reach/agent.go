@@ -15,6 +15,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 )
 
 // Ready is the line that a started agent prints once it is running.
@@ -27,14 +29,14 @@ const (
 
 // timeouts holds the time limits for starting and stopping an agent. Tests use shorter ones.
 type timeouts struct {
-	send  time.Duration // to upload the binary over a slow link
+	stall time.Duration // without progress, from the ssh login until the ready line
 	ready time.Duration // from sending the configuration until the ready line
 	leave time.Duration // from closing standard input or output until the process exits
 }
 
 func (b timeouts) orDefault() timeouts {
 	return timeouts{
-		send:  cmp.Or(b.send, 2*time.Minute),
+		stall: cmp.Or(b.stall, transfer.StallTimeout),
 		ready: cmp.Or(b.ready, 20*time.Second),
 		leave: cmp.Or(b.leave, 3*time.Second),
 	}

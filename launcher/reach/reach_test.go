@@ -155,7 +155,7 @@ func TestAgentDiesLater(t *testing.T) {
 func TestNeverReady(t *testing.T) {
 	s := newStage(t)
 	ssh := s.ssh("far", "silent")
-	ssh.Connect, ssh.bounds = time.Millisecond, timeouts{send: time.Millisecond, ready: time.Millisecond}
+	ssh.Connect, ssh.bounds = time.Millisecond, timeouts{stall: time.Millisecond}
 	_, err := ssh.Start(t.Context(), "h1", config)
 	if want := "h1: ssh timed out"; err == nil || !strings.HasPrefix(err.Error(), want) { // possibly before the shell started
 		t.Errorf("error is %v, want %s", err, want)

@@ -12,7 +12,11 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/net/keepalive"
+	"github.com/gorun-ml/gorun/internal/sys/awake"
 )
+
+// startWithin is how long a node may take to start its agent.
+const startWithin = time.Minute
 
 // stopWithin is how long a node may take to stop its agent. The node's own timeout for the agent is shorter.
 const stopWithin = 5 * time.Second
@@ -28,12 +32,14 @@ type Remote struct {
 }
 
 // Start starts a job agent with the given configuration on the named node, and returns once the agent is ready. If
-// the node is disconnected, Start waits for it.
+// the node is disconnected, Start waits for it, for up to startWithin.
 func (l *Lobby) Start(ctx context.Context, name string, config []byte) (*Remote, error) {
 	index, err := strconv.Atoi(strings.TrimPrefix(name, "node-"))
 	if err != nil {
 		return nil, fmt.Errorf("%s: not one of the job's nodes", name)
 	}
+	ctx, cancel := awake.WithTimeoutCause(ctx, startWithin, fmt.Errorf("no response from its agent within %v", startWithin))
+	defer cancel()
 	r := &Remote{ready: make(chan struct{}), ended: make(chan struct{})}
 	r.isReady = sync.OnceFunc(func() { close(r.ready) })
 	err = l.until(ctx, func() bool {

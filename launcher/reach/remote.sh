@@ -11,7 +11,12 @@ else
 	mkdir -p "$all/$DIGEST" && new=$(mktemp "$all/$DIGEST/.new-XXXXXX") || exit 69
 	trap 'rm -f "$new"' EXIT
 	say need
-	if ! head -c "$SIZE" >"$new"; then
+	# ssh buffers megabytes, so only this end sees the last of the upload make progress.
+	while sleep 5 >/dev/null && [ -f "$new" ]; do say received "$(wc -c <"$new")"; done 2>/dev/null &
+	head -c "$SIZE" >"$new"
+	status=$?
+	{ kill -9 $! && wait $!; } 2>/dev/null
+	if [ "$status" -ne 0 ]; then
 		echo "gorun could not be written to $all: is the disk full?" >&2
 		exit 69
 	fi

@@ -81,7 +81,7 @@ func TestLoginShellThatDoesNotBegin(t *testing.T) {
 	}
 	t.Setenv("LOGIN_SHELL", silent)
 	ssh := s.ssh("near", "serves")
-	ssh.Connect, ssh.bounds = time.Millisecond, timeouts{send: time.Millisecond, ready: 100 * time.Millisecond}
+	ssh.Connect, ssh.bounds = time.Millisecond, timeouts{stall: 100 * time.Millisecond}
 	_, err = ssh.Start(t.Context(), "h1", config)
 	if want := "a startup file on that host waits for input"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("error is %v, want %s", err, want)

@@ -13,7 +13,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 	"github.com/gorun-ml/gorun/internal/sys/checksum"
+	"github.com/gorun-ml/gorun/launcher/internal/logs"
 )
 
 //go:embed remote.sh
@@ -95,11 +97,17 @@ func (s SSH) login(ctx context.Context, host string, probes int, talk func(*Agen
 	if err != nil {
 		return nil, err
 	}
-	within, cancel := context.WithTimeoutCause(ctx, connect+bounds.send+bounds.ready, errors.New("ssh timed out"))
-	defer cancel()
+	stalled := fmt.Errorf("ssh timed out after %v without progress", bounds.stall)
+	within, watchdog := transfer.NewWatchdog(ctx, bounds.stall, stalled)
+	defer watchdog.Stop()
 	began := false
-	err = a.within(within, func() error { return s.converse(a, program, &began, talk) })
-	if err != nil && !began && errors.Is(within.Err(), context.DeadlineExceeded) {
+	err = a.within(within, func() error {
+		if err := s.converse(within, a, program, watchdog, &began); err != nil {
+			return err
+		}
+		return talk(a)
+	})
+	if !began && (errors.Is(err, stalled) || errors.Is(err, context.DeadlineExceeded)) {
 		err = fmt.Errorf("%w: the login shell did not run gorun's command: "+
 			"check whether a startup file on that host waits for input or starts another shell", err)
 	}
@@ -122,14 +130,19 @@ func (s SSH) command() []string {
 }
 
 // converse answers the prompts of the bootstrap script on the remote host, uploading the gorun binary if needed.
-// Once gorun is running there, it calls talk. It sets *began once the login shell has run the bootstrap command.
-func (s SSH) converse(a *Agent, p *program, began *bool, talk func(*Agent) error) error {
+// It returns once gorun starts there. It sets *began once the login shell has run the bootstrap command.
+func (s SSH) converse(ctx context.Context, a *Agent, p *program, watchdog *transfer.Watchdog, began *bool) error {
+	last := ""
 	for {
 		line, err := a.line()
 		if err != nil {
 			return err
 		}
 		said, ours := strings.CutPrefix(line, "gorun: ") // other lines may be a login banner
+		if ours && said != last {                        // a "received" line repeats while the upload is stalled
+			last = said
+			watchdog.Reset()
+		}
 		switch {
 		case !ours:
 		case said == "shell":
@@ -143,11 +156,12 @@ func (s SSH) converse(a *Agent, p *program, began *bool, talk func(*Agent) error
 				return fmt.Errorf("runs %s, but this gorun is built for %s/%s", theirs, runtime.GOOS, runtime.GOARCH)
 			}
 		case said == "need":
-			if _, err := io.Copy(a.in, io.NewSectionReader(p, 0, p.size)); err != nil {
+			to := io.MultiWriter(a.in, watchdog, logs.BeginUpload(ctx, a.name, p.size))
+			if _, err := io.Copy(to, io.NewSectionReader(p, 0, p.size)); err != nil {
 				return fmt.Errorf("sending gorun: %w", err)
 			}
 		case said == "have" || said == "kept":
-			return talk(a)
+			return nil
 		}
 	}
 }

@@ -16,13 +16,16 @@ const (
 	ReportEvery = 3 * time.Second
 	// NotableBytes is the size below which a transfer is reported only if it is slow.
 	NotableBytes = 10e6
+
+	maxQuietInterval = 30 * time.Second
 )
 
 // A Progress reports the progress of a transfer. It prints whole lines, because the launcher prefixes and merges the
 // ranks' output. It is safe for concurrent use.
 type Progress struct {
-	to         io.Writer
+	print      func(line string)
 	name, verb string
+	quiet      bool // see BeginQuiet
 
 	mu              sync.Mutex
 	done, total     int64
@@ -32,7 +35,17 @@ type Progress struct {
 // NewProgress returns a Progress that prints lines beginning with name, or nothing if to is nil. verb is a regular
 // verb for the transfer, such as "download".
 func NewProgress(to io.Writer, name, verb string) *Progress {
-	return &Progress{to: to, name: name, verb: verb}
+	if to == nil {
+		to = io.Discard
+	}
+	return &Progress{print: func(line string) { fmt.Fprintln(to, line) }, name: name, verb: verb}
+}
+
+// BeginQuiet starts a transfer that the user didn't ask for. It is reported only if it is slow, and at growing
+// intervals. total is 0 if the size is unknown. The caller need not call [Progress.End].
+func BeginQuiet(print func(line string), name string, total int64) *Progress {
+	now := time.Now()
+	return &Progress{print: print, name: name, quiet: true, total: total, began: now, reported: now}
 }
 
 // Logf prints a line about the transfer.
@@ -43,9 +56,7 @@ func (p *Progress) Logf(format string, args ...any) {
 }
 
 func (p *Progress) logf(format string, args ...any) {
-	if p.to != nil {
-		fmt.Fprintf(p.to, "%s: %s\n", p.name, fmt.Sprintf(format, args...))
-	}
+	p.print(p.name + ": " + fmt.Sprintf(format, args...))
 }
 
 // Begin starts a transfer of total bytes.
@@ -72,11 +83,19 @@ func (p *Progress) Add(bytes int) {
 	defer p.mu.Unlock()
 	p.done += int64(bytes)
 	now := time.Now()
-	if now.Sub(p.reported) < ReportEvery || p.done == 0 {
+	every := ReportEvery
+	if p.quiet {
+		every = min(every+p.reported.Sub(p.began), maxQuietInterval)
+	}
+	if now.Sub(p.reported) < every || p.done == 0 {
 		return
 	}
 	p.reported = now
 	rate := float64(p.done) / now.Sub(p.began).Seconds()
+	if p.total == 0 {
+		p.logf("%s so far, %s/s", bytesize.Decimal(p.done, bytesize.Coarse), bytesize.Decimal(int64(rate), bytesize.Coarse))
+		return
+	}
 	left := time.Duration(float64(max(p.total-p.done, 0))/rate) * time.Second
 	p.logf("%s of %s, %s/s, %v left",
 		bytesize.Decimal(p.done, bytesize.Coarse), bytesize.Decimal(p.total, bytesize.Coarse), bytesize.Decimal(int64(rate), bytesize.Coarse), left)

@@ -13,16 +13,18 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 )
 
 // remoteFolder tracks the temporary working directory of one agent's ranks, and the transfer of the files that they
 // saved there. The launcher or coordinator keeps one for each agent.
 type remoteFolder struct {
 	control.AgentFolder
-	agent string
+	agent    string
+	gone     bool               // the agent has exited
+	progress *transfer.Progress // nil before the first file
 
 	staging   string            // local directory for received files; "" before the first file
 	originals map[string]string // original digests of the supplied files that ranks changed, by name
@@ -90,7 +92,9 @@ func (r *Receiver) Receive(agent string, piece control.FilePiece) error {
 	f := r.of(agent)
 	if f.staging == "" {
 		f.staging, f.originals = filepath.Join(r.to.stagingDir(), fileSafe(agent)), map[string]string{}
+		f.progress = transfer.BeginQuiet(r.to.Note, "copying saved files from "+f.Host, 0)
 	}
+	f.progress.Add(len(piece.Data))
 	if f.err == nil {
 		f.err = f.write(piece)
 	}
@@ -141,27 +145,37 @@ func (f *remoteFolder) create(piece control.FilePiece) error {
 	return err
 }
 
+// Abandon records that an agent has exited, so that Await doesn't wait for its files.
+func (r *Receiver) Abandon(agent string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.closed && slices.ContainsFunc(r.all, func(f *remoteFolder) bool { return f.agent == agent }) {
+		r.of(agent).gone = true
+	}
+}
+
 // Pending returns the agents whose ranks have saved files that have not all been transferred to the launcher yet.
 func (r *Receiver) Pending() (agents []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, f := range r.all {
-		if f.State == control.FolderHasFiles && f.err == nil {
+		if f.State == control.FolderHasFiles && f.err == nil && !f.gone {
 			agents = append(agents, f.agent)
 		}
 	}
 	return agents
 }
 
-// Await waits until no files are pending, no agent has sent anything for idleTimeout, or ctx is done. Files
+// Await waits until no files are pending, the transfer has stalled, or ctx is done. Files
 // that have not arrived by then stay on their hosts.
 func (r *Receiver) Await(ctx context.Context) {
-	for silent := false; !silent && ctx.Err() == nil && len(r.Pending()) > 0; {
+	ctx, watchdog := transfer.NewWatchdog(ctx, transfer.StallTimeout, transfer.ErrStalled)
+	defer watchdog.Stop()
+	for ctx.Err() == nil && len(r.Pending()) > 0 {
 		select {
 		case <-r.progress:
+			watchdog.Reset()
 		case <-ctx.Done():
-		case <-time.After(idleTimeout):
-			silent = true
 		}
 	}
 	r.mu.Lock()

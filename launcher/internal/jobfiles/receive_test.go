@@ -2,7 +2,10 @@ package jobfiles
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/launcher/job"
@@ -40,5 +43,29 @@ func TestLastLineNamesTheHostOfAModelThatIsNotHere(t *testing.T) {
 		if got := new(Receiver).CorrectVerdict(job.Verdict{Summary: phrase}, "h1", "here", dir).Summary; got != want {
 			t.Errorf("the last line is %q, want %q", got, want)
 		}
+	}
+}
+
+func TestAwaitEndsWhenTheTransferStallsOrTheAgentExits(t *testing.T) {
+	for exits, want := range map[bool]time.Duration{false: 560 * time.Second, true: 500 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			last := ""
+			r := NewReceiver(Destination{Dir: t.TempDir(), Note: func(line string) { last = line }})
+			r.Update("h1", control.AgentFolder{Host: "h1", State: control.FolderHasFiles})
+			go func() {
+				for range 10 {
+					<-time.After(50 * time.Second)
+					_ = r.Receive("h1", control.FilePiece{Name: []byte("weights"), Data: make([]byte, 1e5)})
+				}
+				if exits {
+					r.Abandon("h1")
+				}
+			}()
+			began := time.Now()
+			r.Await(t.Context())
+			if took := time.Since(began); took != want || !strings.HasPrefix(last, "copying saved files from h1: 1") {
+				t.Errorf("agent exits: %v: waited %v, want %v; last line: %q", exits, took, want, last)
+			}
+		})
 	}
 }

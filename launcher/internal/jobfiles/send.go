@@ -14,10 +14,8 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 )
-
-// idleTimeout is the idle timeout for transferring saved files from an agent to its launcher.
-const idleTimeout = 20 * time.Second
 
 // reportTimeout bounds the last report of an agent that is about to exit.
 const reportTimeout = 2 * time.Second
@@ -138,9 +136,9 @@ func (s *Sender) sendFile(ctx context.Context, path string, piece control.FilePi
 		return err
 	}
 	defer f.Close() // read-only
-	sum := sha256.New()
+	sum, pacer := sha256.New(), transfer.NewPacer(len(buffer))
 	for piece.SHA256 == "" {
-		n, err := io.ReadFull(f, buffer)
+		n, err := io.ReadFull(f, buffer[:pacer.Bytes()])
 		piece.Data = buffer[:n]
 		sum.Write(piece.Data)
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
@@ -148,15 +146,17 @@ func (s *Sender) sendFile(ctx context.Context, path string, piece control.FilePi
 		} else if err != nil {
 			return err
 		}
+		sent := time.Now()
 		if err := s.send(ctx, piece); err != nil {
 			return err
 		}
+		pacer.Observe(time.Since(sent))
 	}
 	return nil
 }
 
 func (s *Sender) send(ctx context.Context, piece control.FilePiece) error {
-	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
-	defer cancel()
+	ctx, watchdog := transfer.NewWatchdog(ctx, transfer.StallTimeout, transfer.ErrStalled)
+	defer watchdog.Stop()
 	return s.news(ctx, control.AgentNews{File: &piece})
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 	"github.com/gorun-ml/gorun/internal/sys/checksum"
 	"github.com/gorun-ml/gorun/launcher/process"
@@ -23,9 +24,10 @@ import (
 // directory. A file that is identical to the launcher's and has the same path is used in place, so that the program
 // finds its modules, virtual environment and libraries. Other files are fetched once per host.
 type Stager struct {
-	folder string // the job's directory on this host
-	cache  string // directory that caches programs across jobs; "" for none
-	fetch  func(digest string, w io.Writer) error
+	folder   string // the job's directory on this host
+	cache    string // directory that caches programs across jobs; "" for none
+	fetch    func(digest string, w io.Writer) error
+	progress io.Writer // counts the fetched bytes
 
 	tasks map[string]*control.Task // by digest
 	found map[string]os.FileInfo   // local files that matched the launcher's digest, by path
@@ -36,7 +38,7 @@ type Stager struct {
 // NewStager returns a Stager that puts files into folder, a directory from NewDir. It keeps programs in the directory
 // cache, unless that is "". fetch downloads the launcher's file with the given digest.
 func NewStager(folder, cache string, fetch func(digest string, w io.Writer) error) *Stager {
-	return &Stager{folder: folder, cache: cache, fetch: fetch, tasks: map[string]*control.Task{}, found: map[string]os.FileInfo{}, given: map[string]supplied{}}
+	return &Stager{folder: folder, cache: cache, fetch: fetch, progress: io.Discard, tasks: map[string]*control.Task{}, found: map[string]os.FileInfo{}, given: map[string]supplied{}}
 }
 
 // WorkDir returns the temporary working directory that Stage has created for the ranks, or "" if there is none.
@@ -216,6 +218,15 @@ func (s *Stager) record(files []control.File) error {
 	return withSpaceAdvice(writeSupplied(s.folder, s.given))
 }
 
+// ReportProgress makes the next call of Stage or FetchAll send its progress to the launcher, if it is slow. member is
+// the worker process on host that needs the files, if any.
+func (s *Stager) ReportProgress(host, member string, news func(control.AgentNews) error) {
+	report := func(line string) {
+		_ = news(control.AgentNews{Fetching: &control.AgentFetching{Member: member, Line: line}}) // the download fails too
+	}
+	s.progress = transfer.BeginQuiet(report, "sending the job's files to "+host, 0)
+}
+
 // fetchAtOnce is the number of files that an agent fetches from the launcher concurrently. Most files are small, so
 // latency dominates.
 const fetchAtOnce = 16
@@ -236,7 +247,7 @@ func (s *Stager) put(digest, path string, mode os.FileMode) error {
 		return withSpaceAdvice(err)
 	}
 	defer f.Discard()
-	err = s.fetch(digest, f.File)
+	err = s.fetch(digest, io.MultiWriter(f.File, s.progress))
 	if err == nil {
 		err = f.Chmod(mode)
 	}

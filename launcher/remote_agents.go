@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"os"
 	"slices"
 	"strings"
@@ -97,64 +96,6 @@ func (l *launch) sourced(err error) error {
 	return &own
 }
 
-// listenFor chooses the address that the job listens on at this host. Unless --bind or --nic is given, it is the
-// source address of connections to the other hosts.
-func (l *launch) listenFor(s *sites) (err error) {
-	defer func() { err = l.sourced(err) }()
-	if len(l.NICs) > 0 {
-		if l.Bind, err = machine.OwnAddress(l.NICs, ""); err != nil {
-			return refuse("host %s: %v", l.host, err)
-		}
-		return nil
-	}
-	others := s.others
-	if l.elastic() { // the job may grow onto any listed host
-		others = nil
-		for _, h := range s.listed {
-			if h.Name != l.host {
-				others = append(others, h.Name)
-			}
-		}
-	}
-	if len(others) == 0 || l.BindSet {
-		return nil
-	}
-	for i, host := range others {
-		addr, err := l.addrOfName(s, host)
-		if err != nil {
-			return &Refusal{Status: control.StatusNoHost, Text: err.Error()}
-		}
-		own, err := machine.RouteTo(net.JoinHostPort(addr, "9"))
-		switch {
-		case err != nil:
-			return &Refusal{
-				Status: control.StatusNoHost,
-				Text:   fmt.Sprintf("host %s: %v: check its name and the network, or set this host's address with --bind", host, err),
-			}
-		case i > 0 && own != l.Bind:
-			return refuse("hosts %s and %s are reached from different addresses of this host, %s and %s: "+
-				"use --bind to choose one that all hosts can reach", others[0], host, l.Bind, own)
-		}
-		l.Bind = own
-	}
-	return nil
-}
-
-// WayOut returns the local address used to reach the first of the named hosts that can be resolved and routed to.
-// If there is none, it returns the loopback address.
-func WayOut(names []string, addr func(host string) (string, error)) string {
-	for _, host := range names {
-		there, err := addr(host)
-		if err != nil {
-			continue
-		}
-		if own, err := machine.RouteTo(net.JoinHostPort(there, "9")); err == nil {
-			return own
-		}
-	}
-	return DefaultBind
-}
-
 // remoteAgents starts, monitors and stops the job agents on a job's other hosts, and handles their messages.
 type remoteAgents struct {
 	launch *launch
@@ -185,8 +126,8 @@ func newRemoteAgents(l *launch, tell func(job.Event), hello map[string]control.A
 	}
 }
 
-// startAgents starts the agents of all other hosts and waits for their hello messages, with a timeout. If any agent
-// fails, all are stopped, and the error lists every host that failed.
+// startAgents starts the agents of all other hosts and waits for their hello messages. If an agent that the job
+// needs fails, all are stopped, and the error lists every host that failed.
 func (l *launch) startAgents(ctx context.Context, hub *control.Hub, s *sites, gossip string, secret []byte, tell func(job.Event)) (c *remoteAgents, err error) {
 	defer func() { err = l.sourced(err) }()
 	c = newRemoteAgents(l, tell, s.hello)
@@ -196,20 +137,17 @@ func (l *launch) startAgents(ctx context.Context, hub *control.Hub, s *sites, go
 	if c.agents, err = hub.ServeAgents(c.news); err != nil {
 		return nil, err
 	}
-	if len(s.others) == 0 {
+	if len(s.others) == 0 && len(s.down) == 0 {
 		return c, nil
 	}
 	defer l.startProbe()()
-	failed := c.boot(l.out.Log.WithContext(ctx), s.others, agentConfig{
+	err = c.bootInitial(l.out.Log.WithContext(ctx), s, agentConfig{
 		Probe: l.probe, Job: l.job, Broker: l.broker, Gossip: gossip, Secret: secret,
 		Version: l.Version, NICs: l.NICs, Spot: l.Spot,
 	})
-	if len(failed) == 0 {
-		failed = c.await(ctx, s.others)
-	}
-	if len(failed) > 0 {
+	if err != nil {
 		c.close()
-		return nil, failed.refusal()
+		return nil, err
 	}
 	for _, host := range s.others {
 		if skew := c.skew[host]; skew.Abs() > machine.MostSkew { // no lock needed: all hellos have arrived
@@ -277,7 +215,7 @@ func (c *remoteAgents) boot(ctx context.Context, names []string, l agentConfig) 
 		}
 		return failed
 	}
-	if reach.Each == nil {
+	if reach.Each == nil && len(names) > 0 {
 		return failures{{names[0], errNoReach}}
 	}
 	found := make([]failures, len(names))

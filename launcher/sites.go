@@ -17,6 +17,7 @@ type sites struct {
 	capacity []int
 	placed   []int    // host index of each slot; nil until slot counts are known
 	others   []string // remote hosts, which need an agent
+	down     failures // listed hosts that an elastic job starts without
 	taken    []int    // slots that the job takes on each host; nil means one per rank
 	hello    map[string]control.AgentHello
 	places   map[string]destination // the names resolved so far
@@ -73,6 +74,8 @@ func (l *launch) place(s *sites) (err error) {
 		case h.Slots > 0:
 		case h.Name == l.host:
 			h.Slots = cgroup.Processors()
+		case s.isDown(h.Name):
+			h.Slots = s.fewestCores()
 		default:
 			h.Slots = max(1, s.hello[h.Name].Cores)
 		}
@@ -84,18 +87,21 @@ func (l *launch) place(s *sites) (err error) {
 		if l.MaxNP > 0 {
 			l.NP = min(l.NP, l.MaxNP)
 		}
-		if l.NP < l.MinNP {
+		if l.NP < l.MinNP && len(s.down) == 0 {
 			return refuse("--min-np %d: the hosts have %s", l.MinNP, words.Plural(l.NP, "slot"))
 		}
 	}
-	policy := hosts.Pack
+	if err := l.fitToHostsUp(s); err != nil {
+		return err
+	}
+	up, policy := s.up(), hosts.Pack
 	switch {
 	case l.Spread:
 		policy = hosts.Spread
 	case l.Reach.Look != nil: // a cluster's hosts have no user-defined order
 		policy = hosts.Fewest
 	}
-	placed, err := hosts.Place(s.listed, l.NP, policy, l.Oversubscribe)
+	placed, err := hosts.Place(up, l.NP, policy, l.Oversubscribe)
 	if err != nil {
 		return refuse("%v%s", err, l.mayWait(s.listed))
 	}
@@ -106,10 +112,10 @@ func (l *launch) place(s *sites) (err error) {
 		if !met {
 			n = len(s.names)
 			number[h] = n
-			s.names = append(s.names, s.listed[h].Name)
-			s.capacity = append(s.capacity, s.listed[h].Slots)
-			if s.listed[h].Name != l.host {
-				s.others = append(s.others, s.listed[h].Name)
+			s.names = append(s.names, up[h].Name)
+			s.capacity = append(s.capacity, up[h].Slots)
+			if up[h].Name != l.host {
+				s.others = append(s.others, up[h].Name)
 			}
 		}
 		s.placed[i] = n

@@ -306,3 +306,17 @@ func wants(t *testing.T, err error, status int, start string) {
 		t.Errorf("error is %v (%#v), want status %d and %q", err, f, status, start)
 	}
 }
+
+func TestSSHSurvivesASchedulersSignals(t *testing.T) {
+	s := newStage(t)
+	ssh := s.ssh("near", "serves")
+	signalled := `for s in HUP INT TERM USR1 USR2 XCPU; do kill -s $s $$; done; exec "$@"`
+	ssh.Command = append([]string{"/bin/sh", "-c", signalled, "sh"}, ssh.Command...)
+	a, err := ssh.Start(t.Context(), "h1", config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := s.answer()
+	_ = a.Close() // returns no error
+	c.ended(t)
+}

@@ -93,7 +93,7 @@ func (s SSH) login(ctx context.Context, host string, probes int, talk func(*Agen
 		"-o", "ServerAliveInterval=2", "-o", fmt.Sprintf("ServerAliveCountMax=%d", probes),
 		"--", host, bootstrap)
 	bounds := s.bounds.orDefault()
-	a, err := start(host, words, nil, bounds.leave)
+	a, err := start(host, ignoringSignals(words), nil, bounds.leave)
 	if err != nil {
 		return nil, err
 	}
@@ -115,6 +115,15 @@ func (s SSH) login(ctx context.Context, host string, probes int, talk func(*Agen
 		return nil, explainSSHError(host, err)
 	}
 	return a, nil
+}
+
+// ignoringSignals returns a command that runs words with a scheduler's signals ignored. Schedulers send them to all of
+// a job's processes, and the ranks need the connection in order to save. ssh leaves ignored signals ignored.
+func ignoringSignals(words []string) []string {
+	if _, err := exec.LookPath(words[0]); err != nil {
+		return words // start explains the error
+	}
+	return append([]string{"/bin/sh", "-c", `trap '' HUP INT QUIT TERM USR1 USR2 ALRM XCPU; exec "$@"`, "sh"}, words...)
 }
 
 // script returns the script that the host's /bin/sh runs.

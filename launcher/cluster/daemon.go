@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"os"
 	"strconv"
 	"sync"
@@ -178,7 +179,8 @@ func (d *Daemon) controlAddr() string {
 }
 
 // Serve joins the cluster and handles requests until ctx is done. It then stops its job agents and leaves the
-// cluster gracefully. It returns an error if the host cannot join, because the key differs or its name is taken.
+// cluster gracefully. It returns an error if the host cannot join, because the key differs or its name is taken,
+// and if the host's address changes.
 func (d *Daemon) Serve(ctx context.Context) (err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -199,7 +201,13 @@ func (d *Daemon) Serve(ctx context.Context) (err error) {
 	busy.Go(func() { d.accept(ctx) })
 	busy.Go(func() { d.advertise(ctx) })
 	busy.Go(func() { d.serveBeacon(ctx) })
-	broken := make(chan error, 1)
+	broken := make(chan error, 2)
+	busy.Go(func() {
+		own, _ := netip.ParseAddrPort(d.Addr()) // always a valid address
+		if err := watchAddress(ctx, own.Addr(), assignedAddresses); err != nil {
+			broken <- err
+		}
+	})
 	busy.Go(func() {
 		if err := d.keepJoined(ctx); err != nil {
 			broken <- err

@@ -36,7 +36,7 @@ func unitDir() (folder, control string, err error) {
 
 // unit returns a systemd unit that runs the agent with the given arguments. Stopping the service signals only the
 // agent, which drains its ranks from the host before it kills what remains. If the agent crashes, its jobs keep
-// running and the next agent takes them over.
+// running and the next agent takes them over. The service also survives the OOM kill of a rank.
 func unit(args []string, grace time.Duration, environ []string) string {
 	var b strings.Builder
 	b.WriteString("[Unit]\nDescription=gorun agent: offers this host's slots\nWants=network-online.target\nAfter=network-online.target\n\n[Service]\n")
@@ -47,7 +47,7 @@ func unit(args []string, grace time.Duration, environ []string) string {
 	for i, a := range args {
 		words[i] = strings.ReplaceAll(unitWord(a), "$", "$$")
 	}
-	fmt.Fprintf(&b, "ExecStart=%s\nKillMode=process\nTimeoutStopSec=%d\nRestart=on-failure\nRestartSec=1\nLimitNOFILE=65536\n\n",
+	fmt.Fprintf(&b, "ExecStart=%s\nKillMode=process\nOOMPolicy=continue\nTimeoutStopSec=%d\nRestart=on-failure\nRestartSec=1\nLimitNOFILE=65536\n\n",
 		strings.Join(words, " "), int((grace + 15*time.Second).Seconds()))
 	target := "default.target"
 	if os.Geteuid() == 0 {

@@ -17,7 +17,7 @@ func TestUnitQuotesArguments(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := unit([]string{self, "agent", "--label", `a=50%$HOME"x\\`, "--slots", "4"}, 20*time.Second, []string{"HOME=/home/ann lee"})
-	for _, want := range []string{`"a=50%%$$HOME\"x`, "TimeoutStopSec=35\n", `Environment="HOME=/home/ann lee"`, "KillMode=process\n"} {
+	for _, want := range []string{`"a=50%%$$HOME\"x`, "TimeoutStopSec=35\n", "OOMPolicy=continue\n", `Environment="HOME=/home/ann lee"`, "KillMode=process\n"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %s in\n%s", want, text)
 		}

@@ -91,7 +91,7 @@ type Options struct {
 	LogFormat string // format of gorun's and the ranks' output, text or json; "" means text
 	LogLevel  string // minimum level of gorun's own log: trace, debug, info, warn or error; "" means info
 
-	Command        []string // the command line as typed, for messages and gorun ps
+	Command        []string // the command line as typed, for messages and gorun ps; Run masks its secrets
 	ProgramAt      int      // index of Program in Command
 	Environ        []string `json:"-"` // environment that ranks inherit
 	Runtime        string   // directory that gorun ps reads
@@ -453,9 +453,13 @@ func (o *Options) resume(run string) string {
 // longestCommand limits the length of a displayed command line. Arguments can be megabytes long.
 const longestCommand = 4 << 10
 
-// commandLine returns a job's command line for display, with secrets masked.
+// maskSecrets masks the secrets in Command, which is the source of every command line that a job shows, stores or
+// sends. Ranks get their arguments from Args.
+func (o *Options) maskSecrets() { o.Command = view.Masked(o.Command) }
+
+// commandLine returns a job's command line for display.
 func commandLine(typed []string) string {
-	s := words.Quote(append([]string{"gorun"}, view.Masked(typed)...))
+	s := words.Quote(append([]string{"gorun"}, typed...))
 	if len(s) > longestCommand {
 		s = strings.ToValidUTF8(s[:longestCommand], "") + "…"
 	}

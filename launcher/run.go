@@ -48,6 +48,7 @@ func (e errSignalled) Error() string { return "stopped by " + words.Signal(e.sig
 // including those that it did not start.
 func Run(o Options, signals <-chan os.Signal) int {
 	began := time.Now()
+	o.maskSecrets()
 	if o.Guards.Benchmark { // a benchmark leaves no records, and ignores a platform's checkpoint directory
 		o.State, o.Checkpoint.Dir, o.Checkpoint.Resume = "", "", false
 	}

@@ -86,9 +86,7 @@ func (l *launch) printPageURLs() {
 // endViews sends the job's final result to its views (dashboards and notifiers), and waits at most a few seconds
 // for them to finish.
 func (l *launch) endViews(e *engine, v job.Verdict, at time.Time) {
-	public := l.Options
-	public.Command = view.Masked(l.Command)
-	v.Resume, v.Flight = public.resumeAfter(v), l.recordedFlights()
+	v.Resume, v.Flight = l.resumeAfter(v), l.recordedFlights()
 	events := e.eventLog.Whole(v, at)
 	e.views.End(events[len(events)-1], v)
 }

@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/gorun-ml/gorun/launcher/private"
+	"github.com/gorun-ml/gorun/launcher/view"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
@@ -79,7 +80,7 @@ func openState(dir string, s *study, digest string) (_ *state, err error) {
 		return st, st.begin(dir, s.Plan, digest)
 	case !same:
 		return nil, fmt.Errorf("contains a different sweep, of %s; choose another directory with --dir",
-			words.Quote(append([]string{h.Plan.Program}, h.Plan.Args...)))
+			words.Quote(append([]string{h.Plan.Program}, view.Masked(h.Plan.Args)...)))
 	}
 	for i, e := range events {
 		if err := s.apply(e); err != nil {

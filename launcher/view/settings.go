@@ -25,6 +25,8 @@ var (
 	userInfo = regexp.MustCompile(`(://)[^/@\s]+@`)
 	// signedQuery matches secret query parameters in a URL.
 	signedQuery = regexp.MustCompile(`(?i)([?&][\w.-]*(token|key|sig|signature|secret|password|credential)=)[^&\s]+`)
+	// scriptWord matches a word of a shell command, with its quotes.
+	scriptWord = regexp.MustCompile(`(?:'[^']*'|"[^"]*"|[^\s;])+`)
 	// afterHost matches the secret part of a webhook URL.
 	afterHost = regexp.MustCompile(`(https?://[^/?#\s]+)[/?#][^\s'"]+`)
 )
@@ -42,8 +44,24 @@ func Masked(args []string) []string {
 		default:
 			masked[i] = maskedValue("", arg)
 		}
+		if strings.Contains(masked[i], " ") {
+			masked[i] = maskedScript(masked[i])
+		}
 	}
 	return masked
+}
+
+// maskedScript masks the secrets in an argument that is itself a command line, as with sh -c.
+func maskedScript(script string) string {
+	previous := ""
+	return scriptWord.ReplaceAllStringFunc(script, func(word string) string {
+		flag := previous
+		previous = word
+		if isFlag(flag) && !strings.Contains(flag, "=") && !isFlag(word) {
+			return maskedValue(flag, word)
+		}
+		return maskedValue("", word)
+	})
 }
 
 // maskedValue returns the value of a flag or variable with any secrets masked.

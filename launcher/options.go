@@ -63,6 +63,7 @@ type Options struct {
 	BindSet        bool         // Bind was set explicitly
 	NICs           []string     // interfaces or subnets to use on every host; if empty, routing decides
 	Hosts          []hosts.Host // hosts and their slots; if empty, only this host is used
+	Granted        []hosts.Host `json:"-"` // a scheduler's hosts, with the job's cores as Slots; other hosts are used whole
 	HostsFrom      string       // where Hosts came from, if not from the user
 	Spread         bool         // spread ranks over all hosts instead of packing them
 	Reach          Reach        `json:"-"` // how agents on other hosts are started

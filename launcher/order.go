@@ -42,6 +42,9 @@ func (l *launch) order(a job.Start) (process.Spec, error) {
 	if l.Threads > 0 {
 		own = append(own, control.ThreadsVariable+"="+strconv.Itoa(l.Threads))
 	}
+	if cores := l.sites.grantedCores(a.Place.Host); cores > 0 {
+		own = append(own, control.HostCoresVariable+"="+strconv.Itoa(cores))
+	}
 	o := process.Spec{Member: a.Member, Host: a.Place.Host, Rank: a.Slot, Warm: a.Warm}
 	if o.Host != l.host {
 		o.Env, o.Task = own, l.task

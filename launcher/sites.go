@@ -13,7 +13,8 @@ import (
 // sites holds the hosts that a job runs on, and the initial assignment of ranks to them.
 type sites struct {
 	listed   []hosts.Host
-	names    []string // hosts with ranks, ordered by their first rank
+	granted  []hosts.Host // Options.Granted, under the names in listed
+	names    []string     // hosts with ranks, ordered by their first rank
 	capacity []int
 	placed   []int    // host index of each slot; nil until slot counts are known
 	others   []string // remote hosts, which need an agent
@@ -32,6 +33,7 @@ func (l *launch) list() (*sites, error) {
 	s := &sites{listed: slices.Clone(l.Hosts), hello: map[string]control.AgentHello{}, places: map[string]destination{}}
 	if len(s.listed) == 0 {
 		s.listed = []hosts.Host{{Name: l.host, Slots: l.NP}}
+		s.granted = identify(l.Granted, l.host, nil, nil)
 		return s, l.place(s)
 	}
 	have, err := address.Own()
@@ -41,6 +43,7 @@ func (l *launch) list() (*sites, error) {
 	for np := l.NP; ; l.NP = np {
 		if l.Reach.Keep == nil { // on a cluster, the names are those of agents, including this host's
 			s.listed = identify(l.Hosts, l.host, have, s.places)
+			s.granted = identify(l.Granted, l.host, have, s.places)
 		}
 		s.others = nil
 		known := true
@@ -158,4 +161,14 @@ func (s *sites) ranksOn(name string) (n int) {
 		}
 	}
 	return max(n, 1)
+}
+
+// grantedCores returns the number of cores that a scheduler has granted on a host, or 0 if there is no such limit.
+func (s *sites) grantedCores(name string) int {
+	for _, h := range s.granted {
+		if h.Name == name {
+			return h.Slots
+		}
+	}
+	return 0
 }

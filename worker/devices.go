@@ -185,11 +185,12 @@ type threadLimits struct {
 	asked int // --threads; 0 for the default
 	procs int // GOMAXPROCS, if the environment sets it
 	cores int
+	grant control.CoreGrant
 }
 
 // perRank returns the number of threads for each of a host's ranks.
 func (l threadLimits) perRank(ranks int) int {
-	share := max(1, l.cores/max(1, ranks))
+	share := l.grant.Threads(l.cores, ranks)
 	return cmp.Or(l.asked, min(share, cmp.Or(l.procs, share)))
 }
 
@@ -206,7 +207,9 @@ func (p *process) useCores(ranks int) {
 
 // procs returns the GOMAXPROCS value for one of the given number of ranks that share a host's cores. The minimum is
 // 2, because with one thread, incoming network messages would not be read while the model computes.
-func (p *process) procs(ranks int) int { return max(2, p.cores/max(1, ranks), p.threads.asked) }
+func (p *process) procs(ranks int) int {
+	return max(2, p.threads.grant.Threads(p.cores, ranks), p.threads.asked)
+}
 
 // onHost returns how many of the job's members (ranks) run on the given host.
 func onHost(members []rendezvous.Member, host string) int {

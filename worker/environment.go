@@ -94,7 +94,7 @@ func exitPlanning(err error) {
 // threadsFromEnvironment returns the limits on this rank's compute threads.
 func threadsFromEnvironment(lookup func(string) (string, bool)) (threadLimits, error) {
 	asked, err := control.ThreadsFrom(lookup)
-	limits := threadLimits{asked: asked, cores: computeCores()}
+	limits := threadLimits{asked: asked, cores: computeCores(), grant: control.CoreGrantFrom(lookup)}
 	text, _ := lookup("GOMAXPROCS")
 	if procs, _ := strconv.Atoi(text); procs > 0 { // the runtime also ignores other values
 		limits.procs = procs

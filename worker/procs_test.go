@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/worker/internal/input"
@@ -69,6 +70,8 @@ func TestThreadsFollowRanksOnHost(t *testing.T) {
 	}{
 		{threadLimits{cores: 8}, 1, 8, 8},
 		{threadLimits{cores: 8}, 3, 2, 3},
+		{threadLimits{cores: 8, grant: control.CoreGrant{Host: 4}}, 2, 2, 3},
+		{threadLimits{cores: 8, grant: control.CoreGrant{Slot: 1}}, 2, 1, 2},
 		{threadLimits{cores: 8}, 16, 1, 1},
 		{threadLimits{cores: 8, asked: 3}, 8, 3, 4},
 		{threadLimits{cores: 8, procs: 2}, 2, 2, 5},

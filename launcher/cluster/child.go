@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/launcher/joblist"
 )
 
@@ -48,7 +49,8 @@ type child struct {
 
 // startChild starts a job agent and writes config to its standard input. The job agent inherits the open claim
 // file, which records the slots that it holds. The last parameter is the timeout for the job agent to read config.
-func startChild(command []string, config []byte, held *claim, bound time.Duration) (*child, error) {
+// Ranks inherit slotCores, the number of cores that each may compute on.
+func startChild(command []string, slotCores int, config []byte, held *claim, bound time.Duration) (*child, error) {
 	var files []*os.File
 	pipe := func() (r, w *os.File, err error) {
 		if r, w, err = os.Pipe(); err == nil {
@@ -74,6 +76,7 @@ func startChild(command []string, config []byte, held *claim, bound time.Duratio
 		return nil, fmt.Errorf("pipe: %w: raise ulimit -n", err)
 	}
 	cmd := exec.Command(command[0], command[1:]...)
+	cmd.Env = append(cmd.Environ(), fmt.Sprintf("%s=%d", control.SlotCoresVariable, slotCores))
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = theirIn, theirOut, theirErrs
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if held.file != nil {

@@ -344,3 +344,10 @@ func gone(t *testing.T, pid int) {
 		return err != nil || strings.Contains(string(stat), ") Z ")
 	})
 }
+
+func TestJobAgentLearnsTheCoresOfASlot(t *testing.T) {
+	o := options("h1", "127.0.0.1")
+	o.Cores, o.Child = 12, []string{"/bin/sh", "-c", `echo "$GORUN_SLOT_CORES cores" >&2; exit 1`}
+	_, err := find(t, start(t, o).Addr()).Start(t.Context(), "h1", 2, []byte("{}"))
+	wants(t, err, ErrChild, ": 3 cores")
+}

@@ -204,7 +204,7 @@ func (d *Daemon) run(ctx context.Context, t *tls.Conn, r startRequest, command [
 		d.o.Warn(fmt.Sprintf("%v: if this agent is killed, the next one will offer %s that a job still uses", err, words.Plural(r.Slots, "slot")))
 	}
 	giveUp := d.ledger.hold(held.Hold, time.Now())
-	c, err := startChild(command, r.Letter, held, d.o.ReadyBound)
+	c, err := startChild(command, max(1, d.o.Cores/d.o.Slots), r.Letter, held, d.o.ReadyBound)
 	if err != nil {
 		giveUp()
 		held.drop()

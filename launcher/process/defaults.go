@@ -2,18 +2,19 @@ package process
 
 import (
 	"cmp"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/sys/cgroup"
+	"github.com/gorun-ml/gorun/launcher/internal/envlist"
 )
 
 // withDefaults adds environment variables that programs in other languages need to behave well as one of several
 // ranks. It never overrides the user's settings.
 func withDefaults(env []string) []string {
-	return addDefaults(env, runtime.GOMAXPROCS(0))
+	return addDefaults(env, cgroup.Processors())
 }
 
 // addDefaults implements withDefaults for a host with the given number of CPUs, which determines OMP_NUM_THREADS.
@@ -32,7 +33,8 @@ func addDefaults(env []string, processors int) []string {
 	if ranks, err := strconv.Atoi(values["LOCAL_WORLD_SIZE"]); err == nil && ranks > 0 {
 		// By default OpenMP, and so PyTorch, starts one thread per CPU in every rank.
 		threads, _ := strconv.Atoi(values[control.ThreadsVariable]) // 0 if it is not set
-		defaults = append(defaults, "OMP_NUM_THREADS="+strconv.Itoa(max(1, cmp.Or(threads, processors/ranks))))
+		share := control.CoreGrantFrom(envlist.Lookup(env)).Threads(processors, ranks)
+		defaults = append(defaults, "OMP_NUM_THREADS="+strconv.Itoa(max(1, cmp.Or(threads, share))))
 	}
 	env = slices.Clone(env)
 	for _, kv := range defaults {

@@ -26,3 +26,11 @@ func TestAddDefaults(t *testing.T) {
 		}
 	}
 }
+
+func TestOpenMPFollowsTheGrant(t *testing.T) {
+	for grant, want := range map[string]string{"GORUN_HOST_CORES=6": "3", "GORUN_HOST_CORES=64": "8", "GORUN_SLOT_CORES=2": "2"} {
+		if env := addDefaults([]string{"LOCAL_WORLD_SIZE=2", grant}, 16); !slices.Contains(env, "OMP_NUM_THREADS="+want) {
+			t.Errorf("%q, want %s threads", env, want)
+		}
+	}
+}

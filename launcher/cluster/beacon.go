@@ -8,6 +8,8 @@ import (
 	"os"
 	"runtime"
 	"time"
+
+	"github.com/gorun-ml/gorun/launcher/internal/presence"
 )
 
 // Other users on a host cannot read a daemon's runtime directory. On Linux they find the daemon through its beacon,
@@ -37,6 +39,7 @@ func (d *Daemon) serveBeacon(ctx context.Context) {
 		return // other users find the other daemon, or specify one with --join
 	}
 	context.AfterFunc(ctx, func() { _ = l.Close() })
+	defer presence.Announce(d.o.Key.ID())()
 	for {
 		c, err := l.Accept()
 		if err != nil {

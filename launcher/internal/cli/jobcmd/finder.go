@@ -12,9 +12,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/gorun-ml/gorun/internal/sys/access"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/launcher/cluster"
 	"github.com/gorun-ml/gorun/launcher/internal/cli"
+	"github.com/gorun-ml/gorun/launcher/internal/presence"
 	"github.com/gorun-ml/gorun/launcher/queue"
 	"github.com/gorun-ml/gorun/launcher/steer"
 )
@@ -52,10 +54,14 @@ func (l *jobFinder) all(cmd *cobra.Command) ([]steer.Found, error) {
 		return nil, &launcher.Refusal{Status: 1, Text: err.Error()}
 	}
 	l.found = jobs
+	say := func(err error) { _, _ = fmt.Fprintf(cmd.ErrOrStderr(), "gorun: %v\n", err) } // nowhere to report a write error
 	if !l.hasCluster() {
+		if uid, found := presence.OtherUser(); found && len(jobs) == 0 {
+			say(fmt.Errorf("cannot look for the cluster's jobs: user %s runs an agent here, and you have no usable key for it: "+
+				"ask for its cluster.key, and name your copy (mode 600) with --key", access.Name(uid)))
+		}
 		return jobs, nil
 	}
-	say := func(err error) { _, _ = fmt.Fprintf(cmd.ErrOrStderr(), "gorun: %v\n", err) } // nowhere to report a write error
 	client, err := cli.FindCluster(cmd.Context(), l.join, l.key, "")
 	if err != nil {
 		if len(l.join) > 0 {

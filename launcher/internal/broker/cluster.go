@@ -20,6 +20,10 @@ type Cluster struct {
 // clusterProtocol is the version of the protocol between a job's brokers.
 const clusterProtocol = "gorun-brokers-1"
 
+// routeRetries is how often a broker redials one that it has discovered, once per second. That covers the hour for which
+// a partitioned coordinator replica waits. NATS redials the brokers in Others forever, but has no such setting here.
+const routeRetries = 3600
+
 // routes returns the NATS cluster options and the URLs of the other brokers. Brokers authenticate each other over
 // TLS with the job's secret. Each one announces brokers that join later to its clients.
 func (o Cluster) routes(secret [control.SecretBytes]byte, bind string) (c server.ClusterOpts, routes []*url.URL) {
@@ -31,6 +35,6 @@ func (o Cluster) routes(secret [control.SecretBytes]byte, bind string) (c server
 	}
 	return server.ClusterOpts{
 		Name: "gorun", Host: bind, Port: o.Port, TLSConfig: config, TLSTimeout: 2,
-		ConnectRetries: -1, PoolSize: -1,
+		ConnectRetries: routeRetries, PoolSize: -1,
 	}, routes
 }

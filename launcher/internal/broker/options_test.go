@@ -9,3 +9,10 @@ func TestHalfOfTheFilesAreForTheBroker(t *testing.T) {
 		}
 	}
 }
+
+// NATS gives up after the first attempt if ConnectRetries is not positive.
+func TestDiscoveredRoutesAreRedialed(t *testing.T) {
+	if c, _ := (Cluster{}).routes([32]byte{}, "127.0.0.1"); c.ConnectRetries < 120 {
+		t.Errorf("ConnectRetries is %d, want enough for an outage of two minutes", c.ConnectRetries)
+	}
+}

@@ -273,6 +273,9 @@ func (a JobAgent) serve(l agentConfig, rest io.Reader) error {
 		defer func() { _ = hosts.Vanish() }() // exit quickly to free the slots
 	}
 	endServing() // abandon messages that are still unsent
+	if !errors.Is(err, errDismissed) {
+		h.awaitSaves(warn)
+	}
 	h.agent.Close(job.DrainWithin)
 	if errors.Is(err, errDismissed) && h.files.Finish(ctx, !l.Lasting) && h.awaitReceipt() {
 		_ = os.RemoveAll(h.stager.WorkDir()) // a leftover only costs space

@@ -328,6 +328,7 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	}
 	agent := process.NewAgent(secret[:], l.out.Lines, e.post)
 	agent.Adopt()
+	agent.OutliveToSave(os.Stderr)
 	spawner := &spawner{host: l.host, own: agent, agents: others.agents, at: map[string]string{}}
 	pauses.spawner, pauses.others = spawner, others
 	e.agent, e.stops, e.pause, e.metrics = spawner, pauses.asked, pauses.pause, metrics

@@ -40,6 +40,7 @@ type emergency struct {
 	covered  atomic.Int64 // the last step for which no further save needs to be attempted
 	writing  atomic.Bool  // the ranks are writing a blocking checkpoint
 	empty    atomic.Bool  // this rank replaces one with private state, and has not completed a step
+	orphaned atomic.Bool  // this rank saves without the launcher
 	running  sync.Mutex   // held during Run
 }
 

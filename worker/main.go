@@ -23,9 +23,10 @@ const protocol = "gorun/1"
 
 // Timeouts for process startup and shutdown.
 const (
-	joinTimeout = 2 * time.Minute // for a response from the control plane, or from rank 0 of a job without a launcher
-	stopGrace   = 5 * time.Second // after a signal, if no launcher sets a grace period
-	leaveGrace  = 5 * time.Second // for the final messages to the launcher
+	joinTimeout = 2 * time.Minute  // for a response from the control plane, or from rank 0 of a job without a launcher
+	stopGrace   = 5 * time.Second  // after a signal, if no launcher sets a grace period
+	orphanGrace = 20 * time.Second // for the training function to return once the launcher is lost; less than meshTimeout
+	leaveGrace  = 5 * time.Second  // for the final messages to the launcher
 )
 
 type processKey struct{}
@@ -80,6 +81,7 @@ func run(f func(ctx context.Context) error, parseFlags func(program string) (hel
 		p.emergency.wait()
 		cancel(ErrStopped)
 	}()
+	go p.exitWithoutLauncher(cancel) // ends with the process
 	help, err := parseFlags(program)
 	switch {
 	case help:
@@ -113,6 +115,32 @@ func run(f func(ctx context.Context) error, parseFlags func(program string) (hel
 		_, status = classify(err)
 	}
 	return status
+}
+
+// exitWithoutLauncher ends a program that is hung, or busy outside of Run, when the launcher is lost. In a job with
+// checkpoints, nothing else would end it for control.SavePatience.
+func (p *process) exitWithoutLauncher(cancel context.CancelCauseFunc) {
+	c, ok := p.job.(*control.Client)
+	if !ok || !p.emergency.possible {
+		return
+	}
+	<-c.Done()
+	if !c.Lost() {
+		return
+	}
+	hung := awake.AfterFunc(max(p.grace, orphanGrace), func() {
+		if !p.emergency.orphaned.Load() {
+			os.Exit(control.StatusTemporary)
+		}
+	})
+	p.emergency.wait()
+	hung.Stop()
+	cancel(control.ErrLost)
+	select {
+	case <-p.ended:
+	case <-awake.After(leaveGrace):
+		os.Exit(control.StatusTemporary)
+	}
 }
 
 // help prints the program's usage, once per job.

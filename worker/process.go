@@ -69,7 +69,7 @@ type process struct {
 	at       atomic.Int64
 	doing    steptime.Activity
 	rank     atomic.Int64
-	gen      atomic.Uint64
+	gen      atomic.Uint64 // the last committed generation that this process has joined
 	saved    atomic.Pointer[control.Saved]
 
 	// owner is this process's rank, and owners the number of ranks, in its last generation that was not an emergency
@@ -86,8 +86,9 @@ type process struct {
 	flying   atomic.Bool         // a flight record is being written
 	archive  *checkpoint.Archive // archive and saver are nil until first needed
 	saver    *checkpoint.Saver
-	forked   string        // the run that the job has forked into; "" if it hasn't
-	told     bool          // skipped checkpoints were reported
+	forked   string // the run that the job has forked into; "" if it hasn't
+	told     bool   // skipped checkpoints were reported
+	started  time.Time
 	took     time.Time     // when the last checkpoint was taken
 	ended    chan struct{} // closed by close
 	joined   sync.WaitGroup
@@ -98,7 +99,8 @@ func (p *process) start() *process {
 	p.rank.Store(-1)
 	p.cores = cmp.Or(p.cores, usableCPUs())
 	p.doing.Start()
-	p.took = time.Now()
+	p.started = time.Now()
+	p.took = p.started
 	p.stopped, p.ended = make(chan struct{}), make(chan struct{})
 	p.joined.Go(func() {
 		for {

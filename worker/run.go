@@ -156,7 +156,9 @@ func (p *process) join(ctx context.Context, st *State, train func(context.Contex
 		}
 		p.useCores(onHost(gen.Members, p.self.Host))
 		p.member = gen.ID
-		if gen, err = p.generation(ctx, gen, rank, st, train); err != nil {
+		last := gen
+		if gen, err = p.generation(ctx, last, rank, st, train); err != nil {
+			p.saveOrphaned(ctx, last, st, err)
 			return err
 		}
 	}

@@ -200,7 +200,7 @@ func (s *Session) writeLast(epoch int) error {
 	if bad {
 		return s.unsaved(0, err)
 	}
-	if s.rank == 0 {
+	if s.rank == 0 && !s.p.emergency.orphaned.Load() { // a job that has taken over may need the older checkpoints
 		s.p.doing.Set(steptime.Saves)
 		if err := w.Retain(s.ctx, s.try()); err != nil && s.ctx.Err() == nil {
 			s.Log("warning: %v", err)

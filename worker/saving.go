@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/formats/manifestnote"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/internal/sys/awake"
 	"github.com/gorun-ml/gorun/kernels"
@@ -250,7 +251,7 @@ func (s *Session) checkpoint(step Step, all controlVector) error {
 }
 
 func (s *Session) try() checkpoint.Try {
-	return checkpoint.Try{Run: s.p.mark, Generation: s.gen.ID, Step: s.saving.meta.Step}
+	return checkpoint.Try{Run: s.p.mark, Generation: s.p.gen.Load(), Step: s.saving.meta.Step}
 }
 
 // publishWritten makes rank 0 publish the checkpoint that all ranks have finished writing. It is collective.
@@ -356,6 +357,10 @@ func (s *Session) exchange(sums []checkpoint.Sum, failure error) (all []checkpoi
 
 // notSaved reports a checkpoint that could not be written. copied is its path in the fallback directory, or "".
 func (p *process) notSaved(m checkpoint.Meta, err error, background bool, copied string) {
+	p.tellOrphaned(fmt.Sprintf("step %d was not saved: %v", m.Step, err))
+	if copied != "" {
+		p.tellOrphaned("saved " + copied + " instead")
+	}
 	then := ""
 	if background {
 		then = "training continues, "
@@ -399,7 +404,7 @@ func (p *process) durable(path string, m checkpoint.Meta, began time.Time, backg
 
 func (s *Session) meta(epoch int) checkpoint.Meta {
 	m := checkpoint.Meta{
-		Job: s.p.name, Run: s.p.mark, Lineage: s.st.lineage, Generation: s.gen.ID, Ranks: s.size,
+		Job: s.p.name, Run: s.p.mark, Lineage: s.st.lineage, Generation: s.p.gen.Load(), Ranks: s.size,
 		Step: s.jobStep(), Epoch: s.p.phases.epochs() + epoch, Extra: map[string]string{}, Divided: s.st.sharded(),
 	}
 	if s.st.Notes != nil {
@@ -407,6 +412,9 @@ func (s *Session) meta(epoch int) checkpoint.Meta {
 	}
 	if s.p.saves.Arguments != "" {
 		m.Extra[argumentsNote] = s.p.saves.Arguments
+	}
+	if s.p.emergency.orphaned.Load() {
+		m.Extra[manifestnote.Unconfirmed] = s.p.started.UTC().Format(time.RFC3339Nano)
 	}
 	if _, base := s.st.base(); base != "" {
 		m.Extra[baseNote] = base

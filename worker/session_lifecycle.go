@@ -28,11 +28,14 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 	// The mesh lives as long as its context. The timeout applies only to connecting.
 	connected, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
-	bound := awake.AfterFunc(meshTimeout, func() {
-		giveUp(fmt.Errorf("not all ranks connected within %v: %w", meshTimeout, transport.ErrLost))
+	within := p.connectTimeout(st)
+	bound := awake.AfterFunc(within, func() {
+		giveUp(fmt.Errorf("not all ranks connected within %v: %w", within, transport.ErrLost))
 	})
 	p.doing.Stay(steptime.Waits)
+	endWatch := p.watchSurvivors(ctx, gen, giveUp)
 	mesh, err := p.fabric.Mesh(connected, gen.ID, rank, peers)
+	endWatch()
 	bound.Stop()
 	if err != nil {
 		return fmt.Errorf("connecting to the ranks of generation %d: %w", gen.ID, err)
@@ -79,8 +82,8 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 	return errors.Join(err, closed)
 }
 
-// superseded returns an error once the session can no longer complete steps, because a newer generation has begun
-// or a request to stop the job has interrupted the session.
+// superseded returns an error once the session can no longer complete steps, because a newer generation has begun,
+// the launcher is lost, or a request to stop the job has interrupted the session.
 func (s *Session) superseded() error {
 	if s.ctx.Err() == nil {
 		return nil
@@ -88,6 +91,8 @@ func (s *Session) superseded() error {
 	switch cause := context.Cause(s.ctx); {
 	case errors.Is(cause, errInterrupted):
 		return errInterrupted
+	case errors.Is(cause, control.ErrLost):
+		return cause
 	case s.size > 1 && errors.Is(cause, errSuperseded):
 		return errSuperseded
 	}

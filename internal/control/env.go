@@ -14,6 +14,9 @@ const SecretBytes = 32
 // SavePatience is how long a stopping job waits for a checkpoint that is making no progress.
 const SavePatience = 10 * time.Minute
 
+// EmergencyVariable is the environment variable that holds Env.Emergency.
+const EmergencyVariable = "GORUN_EMERGENCY"
+
 // Env is the configuration that a worker receives in environment variables. The job's secret is not included. It is
 // passed through the inherited file descriptor SecretFD.
 type Env struct {
@@ -69,7 +72,7 @@ func (e Env) Environ() []string {
 		"GORUN_CHECKPOINT_KEEP=" + n(e.Checkpoint.Keep), "GORUN_CHECKPOINT_KEEP_FOR=" + e.Checkpoint.KeepFor.String(),
 		"GORUN_RESUME=" + strconv.FormatBool(e.Checkpoint.Resume), "GORUN_RESUME_RUN=" + e.Checkpoint.Run,
 		"GORUN_CHECKPOINT_ARGUMENTS=" + e.Checkpoint.Arguments,
-		"GORUN_FLIGHT=" + e.Flight, "GORUN_HISTOGRAMS=" + n(e.Histograms), "GORUN_EMERGENCY=" + strconv.FormatBool(e.Emergency), "GORUN_FALLBACK=" + e.Fallback,
+		"GORUN_FLIGHT=" + e.Flight, "GORUN_HISTOGRAMS=" + n(e.Histograms), EmergencyVariable + "=" + strconv.FormatBool(e.Emergency), "GORUN_FALLBACK=" + e.Fallback,
 		"RANK=" + n(e.Rank), "LOCAL_RANK=" + n(e.LocalRank), "WORLD_SIZE=" + n(e.WorldSize),
 		"LOCAL_WORLD_SIZE=" + n(e.LocalWorldSize),
 		"MASTER_ADDR=" + e.MasterAddr, "MASTER_PORT=" + n(e.MasterPort),
@@ -107,7 +110,7 @@ func ParseEnv(lookup func(string) (string, bool)) (e Env, ok bool, err error) {
 		return d
 	}
 	e.Broker, e.Member, e.Host, e.Bind = text("GORUN_BROKER"), text("GORUN_MEMBER"), text("GORUN_HOST"), text("GORUN_BIND")
-	e.Flight, e.Fallback, e.Emergency = text("GORUN_FLIGHT"), text("GORUN_FALLBACK"), text("GORUN_EMERGENCY") == "true"
+	e.Flight, e.Fallback, e.Emergency = text("GORUN_FLIGHT"), text("GORUN_FALLBACK"), text(EmergencyVariable) == "true"
 	if text("GORUN_HISTOGRAMS") != "" { // an older gorun doesn't set it
 		e.Histograms = number("GORUN_HISTOGRAMS")
 	}

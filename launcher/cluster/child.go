@@ -173,8 +173,8 @@ func (c *child) signal(s syscall.Signal) {
 }
 
 // end asks the job agent to exit by closing its standard input and, if it belongs to a detached job, sending
-// SIGTERM. It kills the agent after grace, or as soon as the channel now is closed. It reports whether the agent
-// has exited.
+// SIGTERM. It kills the agent after grace, or as soon as the channel now is closed. An agent whose ranks are saving
+// a checkpoint gets longer. It reports whether the agent has exited.
 func (c *child) end(grace time.Duration, now <-chan struct{}) bool {
 	_ = c.stdin.Close()
 	if c.claim.Lasting { // a lasting child ignores EOF on its input
@@ -187,6 +187,15 @@ func (c *child) end(grace time.Duration, now <-chan struct{}) bool {
 		return true
 	case <-timer.C:
 	case <-now:
+	}
+	if slices.Contains(c.stderrTail(), control.AgentSaves) {
+		timer.Reset(control.SavePatience)
+		select {
+		case <-c.done:
+			return true
+		case <-timer.C:
+		case <-now:
+		}
 	}
 	c.kill()
 	timer.Reset(killBound)

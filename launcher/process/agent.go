@@ -54,14 +54,16 @@ const (
 // reports events, so it can run in the launcher or in a separate process on another host.
 //
 // Each candidate leads a process group, which is killed when the candidate exits. The kernel sends the candidate
-// SIGKILL if the agent's process dies for any reason. The candidate's own children don't get that signal, but
-// workers among them notice that the control plane is gone.
+// SIGKILL if the agent's process dies for any reason, except after OutliveToSave. The candidate's own children don't
+// get that signal, but workers among them notice that the control plane is gone.
 type Agent struct {
 	secret []byte
 	emit   Emitter
 	post   func(job.Event)
 	adopts bool // the agent reaps all children of this process
 	memory *cgroup.Memory
+
+	orphanOutput *os.File // see OutliveToSave; nil if candidates die with this process
 
 	forks   chan func() // run by one thread, which lives as long as the agent
 	forking sync.WaitGroup
@@ -86,6 +88,9 @@ type process struct {
 	gone  bool // reaped, so its PID may have been reused
 
 	exited chan struct{} // closed once it is reaped
+
+	secret *os.File // the read end of its secret's pipe; nil in a job without checkpoints
+	guard  *guard   // nil if it dies with this process
 
 	interactive bool // it reads from a terminal
 
@@ -190,6 +195,15 @@ func (a *Agent) Start(o Spec) (pid int, err error) {
 func (p *process) wait() {
 	p.reap()
 	close(p.exited)
+	p.release()
+}
+
+// release frees what lets the process save without the launcher.
+func (p *process) release() {
+	p.guard.end()
+	if p.secret != nil {
+		closeAll(p.secret)
+	}
 }
 
 func closeAll(files ...*os.File) {
@@ -211,7 +225,7 @@ func (a *Agent) fork(o Spec, extra ...*os.File) (*process, []*os.File, error) {
 		parentEnds, childEnds = append(parentEnds, r), append(childEnds, w)
 	}
 	parentEnds[2], childEnds[2] = childEnds[2], parentEnds[2] // the secret flows the other way
-	defer closeAll(childEnds...)
+	defer func() { closeAll(childEnds...) }()
 
 	cmd := exec.Command(o.Path, o.Args...)
 	if o.Held != "" {
@@ -224,10 +238,17 @@ func (a *Agent) fork(o Spec, extra ...*os.File) (*process, []*os.File, error) {
 	p := &process{cmd: cmd, exited: make(chan struct{}), interactive: connectInput(cmd, o.Stdin)}
 	p.oomKills, _ = a.memory.Kills()
 	p.label.Store(int32(o.Rank))
+	if p.guard = a.guardSave(o, parentEnds[0], parentEnds[1], childEnds[2]); p.guard != nil {
+		outliveParent(cmd.SysProcAttr)
+	}
+	if o.checkpoints() {
+		p.secret, childEnds = childEnds[2], childEnds[:2]
+	}
 
 	started := make(chan error, 1)
 	a.forks <- func() { started <- cmd.Start() }
 	if err := <-started; err != nil {
+		p.release()
 		closeAll(parentEnds...)
 		return nil, nil, startError(cmd.Path, o.Path, o.Dir, TooLong(err, cmd.Args, cmd.Env, stackLimit()))
 	}
@@ -236,6 +257,9 @@ func (a *Agent) fork(o Spec, extra ...*os.File) (*process, []*os.File, error) {
 	bad := parentEnds[2].Close()
 	if err == nil {
 		err = bad
+	}
+	if p.guard != nil {
+		_, _ = fmt.Fprintln(p.guard.in, cmd.Process.Pid) // fails only if the shell was killed
 	}
 	_ = err // the candidate has exited, or reports the missing secret itself
 	return p, parentEnds[:2], nil

@@ -18,9 +18,13 @@ func (a *Agent) Pause() {
 	var groups []string
 	for _, p := range a.procs {
 		p.signal(syscall.SIGSTOP)
-		groups = append(groups, fmt.Sprint(p.cmd.Process.Pid))
+		if p.guard == nil {
+			groups = append(groups, fmt.Sprint(p.cmd.Process.Pid))
+		}
 	}
-	a.guard.begin(groups)
+	if len(groups) > 0 {
+		a.guard.start(shell(guardScript, groups...)) // without a shell, only the cleanup of such orphans is lost
+	}
 }
 
 // Resume continues the worker processes that Pause stopped.
@@ -37,36 +41,43 @@ func (a *Agent) Resume() {
 	}
 }
 
-// A guard is a shell that kills the paused process groups if this process dies. The kernel would only kill the
-// group leaders, and the other processes would stay stopped forever.
+// A guard is a shell that cleans up if this process dies.
 type guard struct {
 	cmd *exec.Cmd
 	in  *os.File // the shell's standard input, which closes when this process dies
 }
 
+// guardScript kills the paused process groups. The kernel would only kill the group leaders, and the other processes
+// would stay stopped forever.
 const guardScript = `trap '' HUP INT TERM TSTP
 read -r word || for group; do kill -s KILL -- "-$group"; done 2>/dev/null`
 
-func (g *guard) begin(groups []string) {
-	r, w, err := os.Pipe()
-	if err != nil {
-		return
-	}
-	defer func() { _ = r.Close() }() // the shell has its own copy
-	cmd := exec.Command("/bin/sh", append([]string{"-c", guardScript, "sh"}, groups...)...)
-	cmd.Stdin, cmd.SysProcAttr = r, &syscall.SysProcAttr{Setpgid: true}
-	if len(groups) == 0 || cmd.Start() != nil { // without a shell, only the cleanup of such orphans is lost
-		_ = w.Close() // nobody reads it
-		return
-	}
-	g.cmd, g.in = cmd, w
+func shell(script string, args ...string) *exec.Cmd {
+	return exec.Command("/bin/sh", append([]string{"-c", script, "sh"}, args...)...)
 }
 
+// start starts the guard's shell, and reports whether it is running.
+func (g *guard) start(cmd *exec.Cmd) bool {
+	r, w, err := os.Pipe()
+	if err != nil {
+		return false
+	}
+	defer func() { _ = r.Close() }() // the shell has its own copy
+	cmd.Stdin, cmd.SysProcAttr = r, &syscall.SysProcAttr{Setpgid: true}
+	if cmd.Start() != nil {
+		_ = w.Close() // nobody reads it
+		return false
+	}
+	g.cmd, g.in = cmd, w
+	return true
+}
+
+// end dismisses the guard. It does nothing on a nil guard.
 func (g *guard) end() {
-	if g.cmd == nil {
+	if g == nil || g.cmd == nil {
 		return
 	}
-	_, _ = g.in.WriteString("go on\n") // fails only if the shell was killed
+	_ = g.cmd.Process.Kill() // it may have been killed already
+	_ = g.cmd.Wait()         // its exit status doesn't matter
 	_ = g.in.Close()
-	_ = g.cmd.Wait() // its exit status doesn't matter
 }

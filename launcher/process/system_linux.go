@@ -17,6 +17,22 @@ func GroupOfItsOwn() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
+// outliveParent removes the parent-death signal that GroupOfItsOwn sets.
+func outliveParent(attr *syscall.SysProcAttr) { attr.Pdeathsig = 0 }
+
+// reopen opens the read end of a pipe again. Unlike a duplicate, the result can block while the original does not.
+func reopen(pipe *os.File) (*os.File, error) {
+	raw, err := pipe.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	var path string
+	if err := raw.Control(func(fd uintptr) { path = fmt.Sprint("/proc/self/fd/", fd) }); err != nil {
+		return nil, err
+	}
+	return os.Open(path)
+}
+
 // linkTo creates a link to an open file, which stays valid if the file is renamed or replaced. A program run
 // through the link still sees its original path, and so finds the files next to it.
 func linkTo(f *os.File, link string) error {

@@ -3,6 +3,7 @@
 package process
 
 import (
+	"errors"
 	"os"
 	"syscall"
 )
@@ -10,6 +11,10 @@ import (
 // GroupOfItsOwn returns attributes that make a process a group leader. This system has no parent-death signal, so
 // ranks outlive a killed launcher until they notice that the control plane is gone.
 func GroupOfItsOwn() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+
+func outliveParent(*syscall.SysProcAttr) {}
+
+func reopen(*os.File) (*os.File, error) { return nil, errors.ErrUnsupported }
 
 // linkTo creates a hard link to an open file. That only works within one file system.
 func linkTo(f *os.File, link string) error { return os.Link(f.Name(), link) }

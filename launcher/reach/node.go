@@ -181,6 +181,7 @@ func (n Node) followOrders(ctx, leave context.Context, l *link) error {
 	var ended <-chan struct{}
 	defer func() {
 		if agent != nil {
+			agent.awaitSaves(ctx)
 			_ = agent.Close() // never fails
 		}
 		close(done)

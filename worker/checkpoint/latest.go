@@ -148,6 +148,10 @@ func (a *Archive) latest(ctx context.Context, run string, found []candidate, rea
 			}
 			continue
 		}
+		if p.manifest.superseded(of) {
+			f.Skipped = append(f.Skipped, fmt.Errorf("%s: its ranks had lost the launcher, and the run has continued without them", stepName(p.step)))
+			continue
+		}
 		f.Meta, f.Tensors, err = read(ctx, p)
 		switch {
 		case err == nil:

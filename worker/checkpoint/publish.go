@@ -106,21 +106,13 @@ func (a *Archive) Publish(ctx context.Context, m Meta, sums []Sum, current func(
 	if err != nil {
 		return "", err
 	}
-	name := objectName(m.Step, manifestName)
-	_, was, err := a.store.stat(ctx, name)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if out.unconfirmed() {
+		err = a.publishUnconfirmed(ctx, out, b)
+	} else {
+		err = a.replaceManifest(ctx, out, b, current)
+	}
+	if err != nil {
 		return "", err
-	}
-	if err == nil {
-		if err := a.setAside(ctx, out); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return "", err
-		}
-	}
-	if err := a.store.publish(ctx, name, was, b, current); err != nil {
-		return "", err
-	}
-	if was := objectName(m.Step, asideName(out.lineage())); a.has(ctx, was) {
-		_ = a.store.remove(ctx, was) // on failure readers skip it
 	}
 	a.mu.Lock()
 	a.lineage = out.lineage()
@@ -132,14 +124,39 @@ func (a *Archive) Publish(ctx context.Context, m Meta, sums []Sum, current func(
 	return a.path(m.Step), nil
 }
 
-// locate completes a new manifest (out). It records the run that the checkpoint belongs to, and makes it sort after
-// the existing checkpoints.
+// replaceManifest stores m, whose encoding is b, as the manifest.json of its step.
+func (a *Archive) replaceManifest(ctx context.Context, m manifest, b blob, current func(context.Context) error) error {
+	name := objectName(m.Step, manifestName)
+	_, was, err := a.store.stat(ctx, name)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err == nil {
+		if err := a.setAside(ctx, m); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	if err := a.store.publish(ctx, name, was, b, current); err != nil {
+		return err
+	}
+	if was := objectName(m.Step, asideName(m.lineage())); a.has(ctx, was) {
+		_ = a.store.remove(ctx, was) // on failure readers skip it
+	}
+	return nil
+}
+
+// locate completes a new manifest (out). It records the run that the checkpoint belongs to, and its place in the
+// order of publication.
 func (a *Archive) locate(ctx context.Context, out *manifest, m Meta) {
 	found, _, _ := a.candidates(ctx) // a failed listing must not prevent the checkpoint
 	all := a.published(ctx, found)
-	out.placeAfter(all)
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if out.unconfirmed() {
+		out.placeUnconfirmed(all, a.resumed)
+	} else {
+		out.placeAfter(all)
+	}
 	if len(all) == 0 && a.lineage != "" && m.Lineage != "" {
 		m.Lineage = a.lineage // it may have forked
 	}

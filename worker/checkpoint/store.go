@@ -24,6 +24,8 @@ type storage interface {
 	// If the store supports versions, publish fails if the version has changed. It also calls the precondition
 	// check (may) as late as possible, and aborts if that returns an error.
 	publish(ctx context.Context, name, was string, b blob, may func(context.Context) error) error
+	// duplicate stores the object from, whose contents are b, under the name to as well. It fails if to exists.
+	duplicate(ctx context.Context, from, to string, b blob) error
 	get(ctx context.Context, name string) (io.ReadCloser, int64, error)
 	stat(ctx context.Context, name string) (bytes int64, version string, err error)
 	list(ctx context.Context) ([]object, error)

@@ -146,15 +146,6 @@ func volcano(env map[string]string) (n int) {
 	return n
 }
 
-// pmiSize returns the number of processes that MPICH's or Intel's mpirun started. It returns 0 under Slurm, because
-// srun sets PMI_SIZE even for tasks that should train independently.
-func pmiSize(env map[string]string) int {
-	if env["SLURM_JOB_ID"] != "" {
-		return 0
-	}
-	return maxCount(env["PMI_SIZE"])
-}
-
 // instances returns a lower bound on the node count of a multi-instance Azure Batch task whose environment lacks
 // the actual count. That is 2 for such a task, and 0 otherwise.
 func instances(env map[string]string) int {

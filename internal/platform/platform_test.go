@@ -26,6 +26,8 @@ func TestPromised(t *testing.T) {
 		"VC_TASK_INDEX=0 VC_MASTER_HOSTS=j-m-0.j VC_WORKER_HOSTS=j-w-0.j,j-w-1.j": 3,
 		"RANK=1 WORLD_SIZE=2 MASTER_ADDR=job-master-0":                            2,
 		"OMPI_COMM_WORLD_SIZE=4 OMPI_COMM_WORLD_RANK=0":                           4,
+		"PMI_SIZE=2 SLURM_JOB_ID=7":                                               2,
+		"PMI_SIZE=2 SLURM_JOB_ID=7 SLURM_STEP_NUM_TASKS=2 MPI_LOCALNRANKS=1":      2,
 		"PMI_SIZE=4":     4,
 		"HOROVOD_SIZE=4": 4,
 	} {
@@ -48,7 +50,7 @@ func TestPromised(t *testing.T) {
 		"AZ_BATCH_HOST_LIST=10.0.0.4", "AZ_BATCH_NODE_LIST=10.0.0.4;", "AZUREML_NODE_COUNT=1", "AZ_BATCH_MASTER_NODE=10.0.0.4:6000 AZ_BATCH_NODE_LIST=10.0.0.4", "AZ_BATCH_MASTER_NODE=10.0.0.4:6000 AZUREML_NODE_COUNT=1", "LWS_GROUP_SIZE=1", "TPU_WORKER_HOSTNAMES=localhost", "AWS_BATCH_JOB_NUM_NODES=1",
 		"VC_TASK_INDEX=0 VC_WORKER_HOSTS=j-w-0.j", "VC_WORKER_HOSTS=a,b", "JOB_COMPLETION_INDEX=3",
 		"WORLD_SIZE=4", "RANK=0 WORLD_SIZE=4", "RANK=0 WORLD_SIZE=4 MASTER_ADDR=127.0.0.1", "RANK=0 WORLD_SIZE=4 MASTER_ADDR=localhost", "RANK=0 WORLD_SIZE=1 MASTER_ADDR=h1",
-		"OMPI_COMM_WORLD_SIZE=1", "PMI_SIZE=1", "PMI_SIZE=4 SLURM_JOB_ID=7",
+		"OMPI_COMM_WORLD_SIZE=1", "PMI_SIZE=1", "PMI_SIZE=4 SLURM_JOB_ID=7 SLURM_STEP_NUM_TASKS=4",
 	} {
 		if p, found := Promised(strings.Fields(env), none); found {
 			t.Errorf("%s: %v, want no promise", env, p)

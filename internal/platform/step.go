@@ -49,6 +49,17 @@ func FindStep(here Here) (Step, error) {
 	return s, nil
 }
 
+// firstSpecialStep is the lowest of the step IDs that Slurm reserves, as for the shell of salloc.
+const firstSpecialStep = 0xfffffff0
+
+// InStep reports whether this process belongs to a task that srun has started, as opposed to a batch script or the
+// shell of salloc.
+func InStep(here Here) bool {
+	h := node{here, variablesOf(here.Environ)}
+	id, err := strconv.ParseUint(cmp.Or(h.env["SLURM_STEP_ID"], h.env["SLURM_STEPID"]), 10, 32)
+	return err == nil && id < firstSpecialStep && !h.inBatchScript()
+}
+
 func (h node) describeStep(s *Step) (err error) {
 	if s.Task, err = strconv.Atoi(h.env["SLURM_PROCID"]); err != nil || s.Task < 0 || s.Task >= s.Tasks {
 		return fmt.Errorf("SLURM_PROCID is %q: want 0 to %d, or GORUN_NODES=1 to train independently", h.env["SLURM_PROCID"], s.Tasks-1)

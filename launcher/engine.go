@@ -72,7 +72,6 @@ type engine struct {
 	rate     journal.Throughput
 	moved    bool // whether the live line is out of date
 	clock    awakeClock
-	sentOn   signalAt  // the last user signal forwarded to ranks
 	at       time.Time // time of the newest event, by the clock of the leader that proposed it
 	applied  time.Time // the same moment by the local clock
 	stale    bool      // whether this engine's replica has just joined and is still replaying the log

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
@@ -104,6 +105,10 @@ type Options struct {
 	// new version number. It is used for bundles that ranks saved on another host. If it is nil, such a bundle is
 	// kept in a separate directory.
 	AddVersion func(dir, from string, version int) (int, error) `json:"-"`
+
+	// Warnings says which of SIGUSR1 and SIGUSR2 the scheduler sends before it kills the job. If the job has a
+	// checkpoint directory, they stop it as SIGTERM does, instead of being forwarded to the ranks.
+	Warnings []syscall.Signal `json:"-"`
 
 	slurm *slurmJob // nil outside Slurm
 }

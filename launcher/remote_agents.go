@@ -42,8 +42,8 @@ type Reach struct {
 	Addr  func(host string) (string, error) // returns a host's address; if nil, the name is used
 	Route func(host string) Route           // returns where ssh connects to; nil if each host has only one name
 
-	// Components maps each host name to its component of a heterogeneous Slurm job, and is nil for other jobs. The
-	// function Reach.All is called once per component.
+	// Components maps each host name to a group of hosts that can share a Slurm step, such as a component of a
+	// heterogeneous job. The function Reach.All is called once per group. If it is nil, there is one group.
 	Components map[string]int
 
 	// Arrived returns the hosts that registered themselves with the launcher and have no job agent yet, and a

@@ -295,12 +295,13 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	pauses := newPauses(l.out) // before agents start, because they would not wait for a stopped launcher
 	defer pauses.end()
 	stops := newDeadlines(l.Options, e.post)
+	user := newUserSignals(l.Options, e)
 	fromAgents := func(ev job.Event) {
 		switch stop, signalled := ev.(job.StopAsked); {
 		case !signalled:
 			e.post(ev)
 		case isUserSignal(stop.Signal):
-			e.ask(func() { e.sendOnHere(stop.Signal, time.Now()) })
+			user.fromStep(stop.Signal)
 		default:
 			stops.stop(stop)
 		}
@@ -382,7 +383,7 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 		}
 	}()
 	l.out.Note(l.bin.Describe() + words.Plural(l.NP, "rank") + " on " + words.Plural(len(l.sites.names), "host") + l.means() + " · job " + l.job)
-	endUserSignals := sendOnUserSignals(e)
+	endUserSignals := user.listen()
 	stopWatching := watchPreemption(l.Spot, l.Environ, l.out.Warn, func(notice string) {
 		e.post(job.DrainAsked{Host: l.host, By: notice, Leaves: true, Last: true})
 	})

@@ -106,7 +106,7 @@ func (l *launch) place(s *sites) (err error) {
 	}
 	placed, err := hosts.Place(up, l.NP, policy, l.Oversubscribe)
 	if err != nil {
-		return refuse("%v%s", err, l.mayWait(s.listed))
+		return refuse("%v%s%s", err, l.mayWait(s.listed), slurmAdvice(l.HostsFrom, l.NP))
 	}
 	s.names, s.capacity, s.others, s.placed = nil, nil, nil, make([]int, l.NP)
 	number := map[int]int{}

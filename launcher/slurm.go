@@ -21,6 +21,9 @@ type slurmJob struct {
 	killWait time.Duration                                    // from SIGTERM to SIGKILL; 0 if unknown
 	overTime time.Duration                                    // how long a job may run past its end time; negative for no limit
 	end      time.Time                                        // end time from the environment; zero if unknown
+
+	// tasksOnly reports whether a signal to a step reaches only its tasks, and not the ranks that they have started.
+	tasksOnly bool
 }
 
 // newSlurmJob queries Slurm's settings for terminating jobs. If Slurm does not answer, gorun assumes no deadline.
@@ -41,6 +44,7 @@ func newSlurmJob(id string, environ []string) *slurmJob {
 
 // configure reads the output of scontrol show config, which has lines such as "KillWait = 30 sec".
 func (s *slurmJob) configure(config string) {
+	cgroups, children := false, false
 	for line := range strings.Lines(config) {
 		f := strings.Fields(line)
 		if len(f) < 3 {
@@ -54,8 +58,21 @@ func (s *slurmJob) configure(config string) {
 			s.overTime = time.Duration(n) * time.Minute
 		case f[0] == "OverTimeLimit":
 			s.overTime = -1
+		case f[0] == "ProctrackType":
+			cgroups = f[2] == "proctrack/cgroup"
+		case f[0] == "SignalChildrenProcesses":
+			children = strings.EqualFold(f[2], "yes")
 		}
 	}
+	s.tasksOnly = cgroups && !children
+}
+
+// slurmAdvice says how to get slots for np ranks, if the source of the host list is Slurm.
+func slurmAdvice(source string, np int) string {
+	if !strings.HasPrefix(source, "Slurm") {
+		return ""
+	}
+	return ", or ask Slurm for --ntasks=" + strconv.Itoa(np)
 }
 
 // slurmEnding lists the job states in which Slurm kills processes after KillWait.

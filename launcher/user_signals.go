@@ -3,15 +3,36 @@ package launcher
 import (
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 
+	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// sendOnUserSignals forwards SIGUSR1 and SIGUSR2 to all ranks until end is called. The program decides what they
-// mean. Schedulers use them to announce that a job's time is almost up.
-func sendOnUserSignals(e *engine) (end func()) {
+// sameSignalWithin is the time within which Slurm is assumed to deliver one signal to all nodes.
+const sameSignalWithin = time.Second
+
+// userSignals handles SIGUSR1 and SIGUSR2. It stops the job for those that are a scheduler's warning, and forwards the
+// others to the ranks, whose program decides what they mean.
+type userSignals struct {
+	engine   *engine
+	warnings []syscall.Signal
+	slurm    *slurmJob // nil outside Slurm
+	last     signalAt  // the last one forwarded; guarded by the engine's mutex
+}
+
+func newUserSignals(o Options, e *engine) *userSignals {
+	u := &userSignals{engine: e, slurm: o.slurm}
+	if o.Checkpoint.Dir != "" {
+		u.warnings = o.Warnings
+	}
+	return u
+}
+
+// listen handles the signals that this process receives, until end is called.
+func (u *userSignals) listen() (end func()) {
 	received, over, done := make(chan os.Signal, 1), make(chan struct{}), make(chan struct{})
 	signal.Notify(received, syscall.SIGUSR1, syscall.SIGUSR2)
 	go func() {
@@ -19,7 +40,7 @@ func sendOnUserSignals(e *engine) (end func()) {
 		for {
 			select {
 			case n := <-received:
-				e.ask(func() { e.sendOn(n.(syscall.Signal)) }) // both subscribed signals have this type
+				u.fromHere(n.(syscall.Signal)) // both subscribed signals have this type
 			case <-over:
 				return
 			}
@@ -32,32 +53,40 @@ func sendOnUserSignals(e *engine) (end func()) {
 	}
 }
 
-// sendOn forwards a signal to all ranks. It is called with mu held.
-func (e *engine) sendOn(n syscall.Signal) {
-	e.out.Note(words.Signal(n) + ": forwarded to all ranks")
-	e.sentOn = signalAt{n, time.Now()}
-	for _, member := range e.job.Living() {
-		e.agent.signal(member, n)
-	}
-}
-
-// sameSignalWithin is the time within which Slurm is assumed to deliver one signal to all nodes.
-const sameSignalWithin = time.Second
-
-// sendOnHere forwards SIGUSR1 or SIGUSR2 to the ranks on this host only. It is for a signal that Slurm sent to the
-// job steps. Such a signal reaches the ranks on all other hosts, but not the batch script that runs the launcher.
-// It does nothing if the same signal was forwarded within sameSignalWithin. It is called with mu held.
-func (e *engine) sendOnHere(n syscall.Signal, now time.Time) {
-	if e.sentOn.signal == n && now.Sub(e.sentOn.at) < sameSignalWithin {
+func (u *userSignals) fromHere(n syscall.Signal) {
+	if slices.Contains(u.warnings, n) {
+		u.engine.post(job.StopAsked{Signal: n, Relayed: true}) // a further warning must not kill the ranks
 		return
 	}
-	e.sentOn = signalAt{n, now}
-	e.out.Note(words.Signal(n) + " to the job's steps: forwarded to the ranks on this host")
-	for _, member := range e.job.Living() {
-		if e.agent.isLocal(member) {
-			e.agent.signal(member, n)
+	u.forward(n, u.slurm != nil, true)
+}
+
+// fromStep handles a signal that Slurm has sent to the job's steps, and that an agent has reported. Depending on its
+// configuration, Slurm has signaled the agent's ranks too.
+func (u *userSignals) fromStep(n syscall.Signal) {
+	u.forward(n, true, u.slurm != nil && u.slurm.tasksOnly)
+}
+
+// forward sends n to all ranks, or only to those on this host. If the signal may be one of several copies, forward
+// drops it within sameSignalWithin of the first.
+func (u *userSignals) forward(n syscall.Signal, copies, all bool) {
+	e, now := u.engine, time.Now()
+	e.ask(func() {
+		if copies && u.last.signal == n && now.Sub(u.last.at) < sameSignalWithin {
+			return
 		}
-	}
+		u.last = signalAt{n, now}
+		if all {
+			e.out.Note(words.Signal(n) + ": forwarded to all ranks")
+		} else {
+			e.out.Note(words.Signal(n) + " to the job's steps: forwarded to the ranks on this host")
+		}
+		for _, member := range e.job.Living() {
+			if all || e.agent.isLocal(member) {
+				e.agent.signal(member, n)
+			}
+		}
+	})
 }
 
 // isUserSignal reports whether n is SIGUSR1 or SIGUSR2, whose meaning is up to the program.

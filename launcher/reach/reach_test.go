@@ -270,7 +270,7 @@ func TestSrunsOptions(t *testing.T) {
 		"srun: error: ...":   "--overlap --cpu-bind=none",
 		"":                   "--overlap --cpu-bind=none",
 	} {
-		const before = "--nodelist=n1,n7 --nodes=2 --ntasks=2 --ntasks-per-node=1 --mpi=none --export=ALL --no-kill --kill-on-bad-exit=0 --input=all --quiet "
+		const before = "--nodelist=n1,n7 --nodes=2 --ntasks=2 --ntasks-per-node=1 --mpi=none --export=ALL --no-kill --kill-on-bad-exit=0 --wait=0 --mem=0 --input=all --quiet "
 		if got := strings.Join(parseSlurm(said).options([]string{"n1", "n7"}), " "); got != before+want {
 			t.Errorf("%q: srun %s, want %s%s", said, got, before, want)
 		}

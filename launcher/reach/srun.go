@@ -83,7 +83,8 @@ func (v slurm) options(nodes []string) []string {
 	options := []string{
 		"--nodelist=" + strings.Join(nodes, ","), fmt.Sprintf("--nodes=%d", len(nodes)), fmt.Sprintf("--ntasks=%d", len(nodes)), "--ntasks-per-node=1",
 		"--mpi=none", "--export=ALL",
-		"--no-kill", "--kill-on-bad-exit=0", // keep the other tasks running if a node is lost
+		"--no-kill", "--kill-on-bad-exit=0", "--wait=0", // keep the other tasks running if a node is lost
+		"--mem=0", // all of the job's memory on each node
 		"--input=all", "--quiet",
 	}
 	if v >= 2011 { // in older versions, steps always share a node's resources
@@ -130,12 +131,19 @@ func ofComponent(environ []string, n int) []string {
 // perTask lists the variables from which srun reads a job's per-task resource requests.
 var perTask = []string{"SLURM_CPUS_PER_TASK", "SRUN_CPUS_PER_TASK", "SLURM_TRES_PER_TASK", "SLURM_GPUS_PER_TASK", "SLURM_CPUS_PER_GPU"}
 
-// split separates Slurm's per-task resource variables (perTask) from the rest of environ. srun must not see them,
-// because a node's single task starts all of that node's ranks and needs all of the job's resources there. They are
-// returned as tasks, so that the ranks still receive them.
+// layout lists the other variables from which srun reads how to divide a job's resources among tasks.
+var layout = []string{
+	"SLURM_NTASKS_PER_GPU", "SLURM_NTASKS_PER_TRES", "SLURM_NTASKS_PER_CORE", "SLURM_NTASKS_PER_SOCKET", "SLURM_GPUS_PER_SOCKET",
+	"SLURM_GPU_BIND", "SLURM_TRES_BIND", "SLURM_DISTRIBUTION", "SLURM_HOSTFILE", "SLURM_EXACT", "SLURM_EXCLUSIVE",
+}
+
+// split separates Slurm's resource variables from the rest of environ. srun must not see them, because a node's
+// single task starts all of that node's ranks and needs all of the job's resources there. Some may also be left over
+// from the job that submitted this one. They are returned as tasks, so that the ranks still receive them.
 func split(environ []string) (srun, tasks []string) {
+	hidden := slices.Concat(perTask, perNode, layout)
 	for _, kv := range environ {
-		if name, _, _ := strings.Cut(kv, "="); slices.Contains(perTask, name) {
+		if name, _, _ := strings.Cut(kv, "="); slices.Contains(hidden, name) {
 			tasks = append(tasks, kv)
 		} else {
 			srun = append(srun, kv)

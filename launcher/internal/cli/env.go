@@ -7,6 +7,7 @@
 package cli
 
 import (
+	"io"
 	"os"
 
 	"github.com/rs/zerolog"
@@ -38,7 +39,7 @@ type Env struct {
 	Status int
 
 	notify chan<- os.Signal // the sending end of Signals
-	open   []*os.File       // see KeepOpen
+	open   []io.Closer      // see KeepOpen
 }
 
 // NewEnv returns the Env for an invocation of gorun. Signals keep their default effect until Listen is called.
@@ -56,7 +57,7 @@ func (e *Env) Listen(more ...os.Signal) {
 }
 
 // KeepOpen keeps the garbage collector from closing f before the command has finished.
-func (e *Env) KeepOpen(f *os.File) { e.open = append(e.open, f) }
+func (e *Env) KeepOpen(f io.Closer) { e.open = append(e.open, f) }
 
 // AddLogFlags defines the logging flags of long-running commands.
 func (e *Env) AddLogFlags(f *pflag.FlagSet) {

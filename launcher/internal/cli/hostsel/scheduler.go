@@ -3,6 +3,7 @@ package hostsel
 import (
 	"context"
 	"os"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -10,61 +11,116 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/platform"
 	"github.com/gorun-ml/gorun/launcher"
-	"github.com/gorun-ml/gorun/launcher/hosts"
-	"github.com/gorun-ml/gorun/launcher/internal/cli"
-	"github.com/gorun-ml/gorun/launcher/reach"
+	"github.com/gorun-ml/gorun/launcher/internal/allocation"
 )
 
-// allocation takes the job's hosts from the batch scheduler allocation (such as Slurm's) that this process runs in.
-// Outside an allocation, it looks for the nodes of a platform such as Kubernetes.
-func (s *Selector) allocation(cmd *cobra.Command) error {
-	a, found, err := hosts.FromScheduler(os.LookupEnv, os.ReadFile)
-	_, rank := os.LookupEnv("GORUN_JOB") // a rank is starting a nested job
-	switch {
-	case err != nil:
+// launcherVariable holds the ID of the Slurm job in which a gorun process has taken its place as a launcher. The gorun
+// processes that it starts inherit the variables of a Slurm task, but must not act as that task.
+const launcherVariable = "GORUN_LAUNCHER"
+
+// enterAllocation reads the allocation of the batch scheduler, if any, and decides which process launches the job. It
+// sets s.idle unless that is this one. named reports whether flags name the hosts: each task then runs its own job.
+func (s *Selector) enterAllocation(ctx context.Context, named bool) (err error) {
+	from := allocation.Sources{Here: platform.Here{Environ: os.Environ(), Read: os.ReadFile}, Scontrol: scontrol}
+	if s.granted, err = allocation.Read(from); err != nil && !named {
 		return launcher.Usage(err.Error() + ", or this one alone with -H localhost:N")
-	case !found && !rank && s.joinsNodes:
-		return s.usePlatform(cmd)
-	case !found && !rank:
-		return checkSingleNode("run gorun agent on each host and gorun --join HOST on one")
-	case !found || len(a.Hosts) == 0:
+	}
+	s.env.Options.Warnings = s.granted.Warnings
+	if inRank() {
 		return nil
 	}
-	if a.Tasks > 0 && !rank {
-		if a.Task > 0 {
-			s.idle = true
-			waitForTask()
-			return nil
-		}
-		exitPipe, err := releaseTasksOnExit(a.Step)
-		if err != nil {
-			return launcher.Usage(err.Error())
-		}
-		s.env.KeepOpen(exitPipe)
+	mpi := platform.FindMPITask(from.Environ)
+	if !named && mpi.Tasks > 0 && (len(s.granted.Hosts) > 0 || mpi.OneHost && !s.nodesGiven(from.Here)) {
+		s.mpi = mpi
+		defer leaveMPI()
 	}
-	o := &s.env.Options
-	o.Hosts, o.HostsFrom, o.JobID = a.Hosts, a.Source(), jobName(a.JobID)
+	slurm := s.granted.Scheduler == "Slurm"
+	if slurm && os.Getenv(launcherVariable) == s.granted.JobID {
+		return nil
+	}
+	if !named {
+		s.chooseLauncher(ctx, from)
+	}
+	if s.idle || !slurm {
+		return nil
+	}
+	if err := os.Setenv(launcherVariable, s.granted.JobID); err != nil {
+		return err
+	}
+	c := s.granted.Confinement(from, os.Getpid())
+	if named && c.HiddenGPUs { // they belong to the other tasks' jobs
+		c.HiddenGPUs, c.SharedNode = false, true
+	}
+	return s.moveToStep(ctx, c)
+}
+
+// inRank reports whether a rank has started this process, for a nested job.
+func inRank() bool {
+	_, rank := os.LookupEnv("GORUN_JOB")
+	return rank
+}
+
+// nodesGiven reports whether GORUN_NODES, --nnodes or a multi-node platform says how the processes form a job.
+func (s *Selector) nodesGiven(here platform.Here) bool {
+	nodes, err := platform.Find(here)
+	return err != nil || nodes.Count > 1 || os.Getenv("GORUN_NODES") != "" || s.torchrun.master != ""
+}
+
+// useAllocation takes the job's hosts from the batch scheduler allocation (such as Slurm's) that this process runs in.
+// Outside an allocation, it looks for the nodes of a platform such as Kubernetes.
+func (s *Selector) useAllocation(cmd *cobra.Command) error {
+	a, o := s.granted, &s.env.Options
+	if len(a.Hosts) == 0 {
+		return s.useThisHost(cmd)
+	}
+	if s.mpi.Tasks > 1 && !cmd.Flags().Changed("np") {
+		o.NP, o.Spread = s.mpi.Tasks, !s.mpi.OneHost || o.Spread
+	}
+	o.Hosts, o.HostsFrom, o.JobID = a.HostsFor(s.wantedRanks(cmd)), a.Source(), jobName(a.JobID)
 	if a.Self != "" {
 		o.Host = a.Self
 	}
-	if a.Scheduler != "Slurm" {
-		return s.useSSH()
+	if a.Scheduler == "Slurm" {
+		return s.useSrun()
 	}
-	self, err := cli.Executable()
-	if err != nil {
-		return launcher.Usage(err.Error())
+	o.Forward = slices.Concat(a.Identity, o.Forward)
+	return s.useSSH()
+}
+
+// useThisHost runs the job on this host, and on the other nodes of a platform if there are any.
+func (s *Selector) useThisHost(cmd *cobra.Command) (err error) {
+	switch {
+	case inRank():
+		return nil
+	case s.joinsNodes:
+		err = s.usePlatform(cmd)
+	default:
+		err = checkSingleNode("run gorun agent on each host and gorun --join HOST on one")
 	}
-	srun := reach.Srun{Program: self, Args: JobAgentArgs(), Environ: os.Environ()}
-	o.Reach = launcher.Reach{Components: a.Components, All: func(ctx context.Context, names []string, _ []int, config []byte) (launcher.Booted, error) {
-		srun := srun
-		srun.Component = a.Components[names[0]]
-		a, err := srun.Start(ctx, names, config)
-		if err != nil {
-			return nil, err
+	switch o := &s.env.Options; {
+	case len(o.Hosts) > 0 || cmd.Flags().Changed("np"):
+	case s.mpi.Tasks > 1:
+		o.NP = s.mpi.Tasks
+	case o.NP == 0:
+		o.NP = s.granted.Ranks
+	}
+	return err
+}
+
+// wantedRanks returns the number of slots that the flags need, or 0 if the allocation decides.
+func (s *Selector) wantedRanks(cmd *cobra.Command) int {
+	o := &s.env.Options
+	if cmd.Flags().Changed("np") {
+		ranks, _ := launcher.ParseRanks(s.env.Ranks) // the command reports a malformed number
+		return max(ranks, o.MaxNP)
+	}
+	gpus := 0
+	if o.Device == "cuda" && s.granted.Ranks == 0 { // no task count was requested
+		for _, h := range s.granted.Hosts {
+			gpus += s.granted.GPUs[h.Name]
 		}
-		return a, nil
-	}}
-	return s.requireSameVersion()
+	}
+	return max(o.NP, o.MinNP, gpus)
 }
 
 // checkSingleNode returns a usage error, which suggests remedy, if the environment shows that a platform has

@@ -14,7 +14,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/gorun-ml/gorun/internal/platform"
 	"github.com/gorun-ml/gorun/launcher"
+	"github.com/gorun-ml/gorun/launcher/internal/allocation"
 	"github.com/gorun-ml/gorun/launcher/internal/cli"
 	"github.com/gorun-ml/gorun/launcher/reach"
 )
@@ -25,6 +27,9 @@ type Selector struct {
 	perNode  string // --nproc-per-node as typed
 	torchrun torchrunNodes
 
+	granted allocation.Description // the batch scheduler's allocation
+	mpi     platform.MPITask       // this process's place among the tasks of mpirun, if they form one job
+
 	joinsNodes bool         // whether to rendezvous with the other nodes of a platform; see SelectAndSize
 	idle       bool         // see Idle
 	reserved   int          // number of free cluster slots that are reserved for queued jobs
@@ -34,8 +39,8 @@ type Selector struct {
 // New returns a Selector for the job that env describes.
 func New(env *cli.Env) *Selector { return &Selector{env: env} }
 
-// Idle reports whether this process must launch nothing, because another Slurm task or node was in charge of the job.
-// In that case, Select and SelectAndSize return only after the job has ended.
+// Idle reports whether this process must launch nothing, because another task, step or node was in charge of the job.
+// Except under mpirun, Select and SelectAndSize then return only after the job has ended.
 func (s *Selector) Idle() bool { return s.idle }
 
 // SelectAndSize determines the hosts and the number of ranks for a user's program. Unlike Select, it also supports
@@ -69,6 +74,12 @@ func (s *Selector) Select(cmd *cobra.Command) (err error) {
 	if s.env.Options.Hosts, err = w.Listed(); err != nil {
 		return err
 	}
+	if !s.env.Options.Detach {
+		named := len(s.env.Options.Hosts) > 0 || w.Script != "" || len(w.Join) > 0
+		if err := s.enterAllocation(cmd.Context(), named); err != nil || s.idle {
+			return err
+		}
+	}
 	if w.Script != "" {
 		s.env.Listen()
 		if s.env.Options.Hosts, err = launcher.Discover(w.Script, s.env.Signals); err != nil {
@@ -85,7 +96,7 @@ func (s *Selector) Select(cmd *cobra.Command) (err error) {
 	case w.Wait > 0:
 		return launcher.Usage("--wait: requires a cluster; name one of its agents with --join")
 	case len(s.env.Options.Hosts) == 0:
-		return s.allocation(cmd)
+		return s.useAllocation(cmd)
 	}
 	return s.useSSH()
 }

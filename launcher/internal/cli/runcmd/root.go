@@ -59,6 +59,9 @@ func Root(env *cli.Env, groups ...func(*cli.Env) []*cobra.Command) *cobra.Comman
 // Execute runs a command line, given without the name of the executable, and returns the exit status. If the command
 // fails, Execute reports the error. root must have been built for env.
 func Execute(env *cli.Env, root *cobra.Command, args []string) int {
+	if len(args) == 1 && args[0] == hostsel.ProxyFlag {
+		return hostsel.ServeProxy(env)
+	}
 	root.SetArgs(cmdline.Normalize(root, args))
 	ran, err := root.ExecuteC()
 	if err == nil {

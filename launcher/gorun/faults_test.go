@@ -91,7 +91,7 @@ var failureTests = []struct{ fault, file, marker string }{
 	{"A disconnected host reconnects", "scripts/e2e/clusters", "also on h3, which is still cut off"},
 	{"An elastic job loses a host", "scripts/e2e/clusters", "agents: an elastic job loses a host, which comes back"},
 	{"A host joins or returns", "launcher/job/elastic_test.go", "func TestAJobGrowsOntoNewHosts"},
-	{"Slurm loses one of the job's nodes", "scripts/e2e/clusters", "Slurm: a node is lost"},
+	{"Slurm loses one of the job's nodes", "scripts/e2e/slurm", "Slurm: a node is lost"},
 	{"A Kubernetes pod is evicted, or returns with a new address", "launcher/cluster/daemon_test.go", "func TestANameOfAllHosts"},
 	{"A host or its link fails repeatedly", "launcher/job/elastic_test.go", "func TestAFlappingHostCoolsDown"},
 	{"An elastic job has fewer slots than `--min-np`", "launcher/job/elastic_test.go", "func TestAJobThatFindsNoHostsSavesAndEnds"},

@@ -26,6 +26,7 @@ func (s *Selector) enterAllocation(ctx context.Context, named bool) (err error) 
 		return launcher.Usage(err.Error() + ", or this one alone with -H localhost:N")
 	}
 	s.env.Options.Warnings = s.granted.Warnings
+	s.env.Options.Granted = s.granted.GrantedCores(from)
 	if inRank() {
 		return nil
 	}

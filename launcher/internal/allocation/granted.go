@@ -1,0 +1,28 @@
+package allocation
+
+import (
+	"slices"
+
+	"github.com/gorun-ml/gorun/launcher/hosts"
+)
+
+// GrantedCores returns the allocation's hosts, with the number of cores that the job may compute on as their Slots.
+// That number is 0 where it is unknown.
+func (d Description) GrantedCores(s Sources) []hosts.Host {
+	switch {
+	case d.Scheduler == "SGE" && len(d.Hosts) == 0:
+		return []hosts.Host{{Name: "localhost", Slots: d.Ranks}}
+	case d.Scheduler == "LSF" && s.get("LSB_BIND_CPU_LIST") != "": // LSF binds the job, and a slot may have several cores
+		return nil
+	}
+	all := slices.Clone(d.Hosts)
+	for i, h := range all {
+		switch first := d.Hosts[0]; d.Scheduler {
+		case "Slurm":
+			all[i].Slots = d.Cores[h.Name]
+		case "PBS": // all chunks are taken to have as many cores per process as the first
+			all[i].Slots = max(h.Slots, h.Slots*d.Cores[first.Name]/max(first.Slots, 1))
+		}
+	}
+	return all
+}

@@ -85,7 +85,7 @@ endings: ## stop JOBS real jobs in different ways at random times and resume the
 simulate: ## run SCHEDULES random fault schedules in simulated time, starting from SEED
 	@n=$(or $(SCHEDULES),100000); seed=$(or $(SEED),$$(date +%s)); \
 	echo "schedules $$seed to $$((seed + n - 1)); to repeat: make simulate SCHEDULES=$$n SEED=$$seed"; \
-	$(GO) test ./launcher/job -run '^(TestSchedules|TestIslands|TestMaintenance|TestEndings|TestPauses)$$' -count 1 -timeout 8h -args -schedules $$n -islands $$n -maintenance $$n -endings $$n -seed $$seed && \
+	$(GO) test ./launcher/job -run '^(TestSchedules|TestIslands|TestMaintenance|TestEndings|TestPauses|TestOutages)$$' -count 1 -timeout 8h -args -schedules $$n -islands $$n -maintenance $$n -endings $$n -seed $$seed && \
 	$(GO) test ./worker -run '^(TestSimulatedJobs|TestASharded.*|TestSharded.*Outlives?Any.*|TestShardedParametersAreWholeOrLost)$$' -count 1 -timeout 8h -args -seeds $$n -seed $$seed
 
 lint: ## run shellcheck, gofumpt, vet and staticcheck, and check import rules and generated files

@@ -64,13 +64,13 @@ type coordinator struct {
 	hello     map[string]control.AgentHello
 	folders   jobfiles.Receiver
 	history   job.History
-	finalized bool                // the metrics and verdict are final and must not be written again
-	ended     time.Time           // when the job ended, in job time
-	seq       uint64              // sequence number of the newest applied log record
-	marks     map[string]job.Mark // how far each view (dashboard or notifier) has been updated, as replicated
-	sighted   map[string]bool     // names of the replicas that the gossip protocol has reported at least once
-	gone      map[string]string   // hosts that gossip considers dead, with the reason
-	paused    map[string]bool     // agents that gossip considers paused
+	finalized bool                      // the metrics and verdict are final and must not be written again
+	ended     time.Time                 // when the job ended, in job time
+	seq       uint64                    // sequence number of the newest applied log record
+	marks     map[string]job.Mark       // how far each view (dashboard or notifier) has been updated, as replicated
+	sighted   map[string]bool           // names of the replicas that the gossip protocol has reported at least once
+	gone      map[string]string         // hosts that gossip considers dead, with the reason
+	silent    map[string]job.HostPaused // agents that gossip considers paused or unreachable
 	intents   intents
 	suspended bool // the job has ended because hosts shut down, and resumes when they return
 }
@@ -187,7 +187,7 @@ func (a JobAgent) coordinate(l agentConfig) error {
 	}
 	k := &coordinator{
 		engine: newEngine(), spec: spec, self: l.agentName(), entered: l.Agent == "", hello: map[string]control.AgentHello{},
-		gone: map[string]string{}, sighted: map[string]bool{}, paused: map[string]bool{}, stored: stored, intended: make(chan struct{}, 1),
+		gone: map[string]string{}, sighted: map[string]bool{}, silent: map[string]job.HostPaused{}, stored: stored, intended: make(chan struct{}, 1),
 	}
 	k.stale = !k.entered
 	return k.run(a, l, secret, at, listener, hosts, folder)
@@ -426,7 +426,7 @@ func (k *coordinator) serve(ctx context.Context, a JobAgent, hosts *membership.M
 		case <-reports.C:
 			k.commitReports()
 			k.commitViewMarks()
-			k.commitPauses()
+			k.commitSilences()
 			k.now() // the clock must be read every second, even on a follower
 			if linger == nil && k.spare.Load() {
 				linger = time.After(stay - leaderGrace) // it can't answer without the other replicas

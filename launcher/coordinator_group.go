@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/membership"
 )
@@ -143,20 +142,21 @@ func (k *coordinator) takeOver(ctx context.Context) {
 func (k *coordinator) onGossip(ctx context.Context, h membership.Sighting) {
 	why := ""
 	name, keeps := strings.CutPrefix(h.Host, coordinatorPrefix)
-	switch {
-	case h.State == rendezvous.Dead, h.State == rendezvous.Suspect && keeps: // a paused replica is replaceable: the others have its state
-		why = job.Unanswered
-	case h.State == rendezvous.Leaving:
-		why = agentLeft
-	}
-	defer k.commitPauses()
+	defer k.commitSilences()
 	k.mu.Lock()
 	if keeps {
 		k.sighted[name] = true
 	}
-	delete(k.paused, h.Host)
-	if h.State == rendezvous.Suspect && !keeps {
-		k.paused[h.Host] = true
+	delete(k.silent, h.Host)
+	switch e := eventOfSighting(h).(type) {
+	case job.HostLost:
+		why = e.Why
+	case job.HostPaused:
+		if !e.Over && keeps { // a silent replica is replaceable: the others have its state
+			why = job.Unanswered
+		} else if !e.Over {
+			k.silent[h.Host] = e
+		}
 	}
 	if why != "" {
 		k.gone[h.Host] = why
@@ -170,21 +170,25 @@ func (k *coordinator) onGossip(ctx context.Context, h membership.Sighting) {
 	}
 }
 
-// commitPauses updates the job's set of paused hosts to match gossip, if this replica is the leader. It compares
+// commitSilences updates the job's set of silent hosts to match gossip, if this replica is the leader. It compares
 // states instead of forwarding events, so an event lost during an election does no harm.
-func (k *coordinator) commitPauses() {
+func (k *coordinator) commitSilences() {
 	var news []job.HostPaused
 	k.mu.Lock()
 	if k.job != nil && k.leads.Load() && !k.isOver() {
-		known := k.job.PausedAgents()
-		for _, agent := range known {
-			if _, gone := k.gone[agent]; !k.paused[agent] && !gone {
+		paused, unreachable := k.job.PausedAgents(), k.job.UnreachableAgents()
+		for _, agent := range slices.Concat(paused, unreachable) {
+			if _, silent := k.silent[agent]; !silent && k.gone[agent] == "" {
 				news = append(news, job.HostPaused{Host: agent, Over: true})
 			}
 		}
-		for agent := range k.paused {
+		for agent, e := range k.silent {
+			known := paused
+			if e.Unreachable {
+				known = unreachable
+			}
 			if !slices.Contains(known, agent) && k.job.Uses(agent) {
-				news = append(news, job.HostPaused{Host: agent})
+				news = append(news, e)
 			}
 		}
 	}

@@ -50,6 +50,8 @@ type agentConfig struct {
 	Step    bool     `json:"step,omitempty"`    // started by srun, so signals are meant for the whole job
 	User    string   `json:"user,omitempty"`    // the job's owner, which the cluster agent reports to clients
 
+	// HostTimeout is how long the agent waits for a silent launcher.
+	HostTimeout time.Duration `json:"host_timeout,omitempty"`
 	// Listing is the entry under which the host's cluster agent lists an attached job for gorun ps. The launcher's
 	// own entry is not enough, because the launcher may belong to another user or run on a host without a cluster
 	// agent.
@@ -193,7 +195,7 @@ func (a JobAgent) serve(l agentConfig, rest io.Reader) error {
 	if err != nil {
 		return err
 	}
-	client, err := control.Dial(ctx, control.Env{Job: l.Job, Broker: l.Broker, Member: "agent " + l.agentName(), Host: l.Host}, secret)
+	client, err := control.Dial(ctx, control.Env{Job: l.Job, Broker: l.Broker, Member: "agent " + l.agentName(), Host: l.Host, HostTimeout: l.HostTimeout}, secret)
 	if err != nil {
 		return err
 	}

@@ -56,6 +56,7 @@ type Options struct {
 	Guards         control.Guards
 	StartTimeout   time.Duration
 	Stall          time.Duration // heartbeat timeout after which a rank is replaced; 0 disables it
+	HostTimeout    time.Duration // how long to wait for a silent host; 0 selects the default, a minute
 	StallSet       bool          // Stall was set explicitly, so it also applies to paused hosts
 	EvictSlow      float64       // slowdown factor at which a straggler is replaced; 0 disables it
 	Grace          time.Duration
@@ -215,6 +216,8 @@ func (o *Options) check() error {
 		return refuse("--max-np %d: is less than -np or --min-np, %d", o.MaxNP, max(o.NP, o.MinNP))
 	case (o.MinNP > 0 || o.MaxNP > 0) && o.Gang:
 		return refuse("--min-np or --max-np, and --gang: choose one: only a job that calls worker.Run can be resized while it trains")
+	case o.HostTimeout < 0 || o.HostTimeout > maxHostTimeout:
+		return refuse("--host-timeout %v: want a duration such as 1m, of at most %v", o.HostTimeout, maxHostTimeout)
 	case o.ElasticTimeout < 0:
 		return refuse("--elastic-timeout %v: want a duration such as 2m, or 0 not to wait", o.ElasticTimeout)
 	case o.Restarts < 0:

@@ -26,7 +26,7 @@ func (l *launch) order(a job.Start) (process.Spec, error) {
 		Job: l.job, Broker: l.brokersFor(a.Place.Host), Member: a.Member, Host: a.Place.Host, Slot: a.Slot, Bind: l.addrOf(a.Place.Host),
 		SecretFD: 3, Checkpoint: l.checkpointing(), Emergency: l.Checkpoint.Dir != "", Fallback: l.fallbackFolder(),
 		Guards: l.Guards, Histograms: l.Views.Histograms, Flight: l.flightFolder(a.Place.Host),
-		Stall: l.Stall, Patience: l.StartTimeout + l.ElasticTimeout, Grace: l.Grace,
+		Stall: l.Stall, HostTimeout: l.hostTimeout(), Patience: l.StartTimeout + l.ElasticTimeout, Grace: l.Grace,
 		Rank: a.Slot, LocalRank: a.Place.LocalRank, WorldSize: a.Place.WorldSize, LocalWorldSize: a.Place.LocalSize,
 		CrossRank: a.Place.HostRank, CrossSize: a.Place.HostsInUse,
 		MasterAddr: l.addrOf(a.Place.First), MasterPort: port,

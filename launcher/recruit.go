@@ -195,7 +195,7 @@ func (c *remoteAgents) startAgent(ctx context.Context, host string, l agentConfi
 	if ending {
 		return failures{{host, errEnded}}
 	}
-	l.User = c.launch.User
+	l.User, l.HostTimeout = c.launch.User, c.launch.hostTimeout()
 	if !l.Lasting {
 		return c.bootOne(ctx, c.launch.Reach.Each, []string{host}, l)
 	}

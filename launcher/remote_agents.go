@@ -245,7 +245,7 @@ func (l *launch) listing() *joblist.Entry {
 }
 
 func (c *remoteAgents) bootOne(ctx context.Context, boot Boot, names []string, l agentConfig) failures {
-	l.User, l.Listing = c.launch.User, c.launch.listing()
+	l.User, l.Listing, l.HostTimeout = c.launch.User, c.launch.listing(), c.launch.hostTimeout()
 	text, err := json.Marshal(l)
 	if err != nil {
 		panic("launcher: " + err.Error()) // strings and bytes always marshal

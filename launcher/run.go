@@ -371,11 +371,8 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 					stops.stop(job.StopAsked{Signal: n})
 				}
 			case h := <-hosts.Sightings():
-				switch h.State {
-				case rendezvous.Dead:
-					e.post(job.HostLost{Host: h.Host, Why: job.Unanswered})
-				case rendezvous.Suspect, rendezvous.Registered:
-					e.post(job.HostPaused{Host: h.Host, Over: h.State == rendezvous.Registered})
+				if h.State != rendezvous.Leaving { // the agent's exit follows, with its cause
+					e.post(eventOfSighting(h))
 				}
 			case <-e.over:
 				return
@@ -454,6 +451,7 @@ func (l *launch) rules() job.Rules {
 		Stacks: stacks, Job: l.job, Host: l.host, NP: l.NP, Spares: l.Spares, Oversubscribe: l.Oversubscribe, Restarts: l.Restarts, GangRestarts: l.RestartsSet,
 		MemoryAdvice: l.MemoryAdvice, Gang: l.Gang, Warm: l.warm(), Source: l.bin.Source, StartTimeout: l.StartTimeout, Grace: l.Grace,
 		Checkpoint: l.Checkpoint.Dir != "", MinNP: least, MaxNP: most, ElasticTimeout: l.ElasticTimeout, EvictSlow: l.EvictSlow,
+		HostTimeout: l.hostTimeout(), HostsReturn: l.host == coordinatorsName || l.Reach.Each != nil,
 		Joins: l.host == coordinatorsName || l.Reach.Look != nil,
 		Sites: l.sites.names, Capacity: capacity, Placed: l.sites.placed,
 	}

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/collective/transport/inproc"
@@ -29,8 +30,8 @@ import (
 )
 
 // fromEnvironment connects to the job that this process was started for. If no launcher or platform names a job, it
-// calls otherwise.
-func fromEnvironment(ctx context.Context, otherwise func(context.Context) (*process, error)) (*process, error) {
+// calls otherwise. embedded means that the program is written in another language.
+func fromEnvironment(ctx context.Context, embedded bool, otherwise func(context.Context) (*process, error)) (*process, error) {
 	outer := ctx
 	ctx, cancel := awake.WithTimeoutCause(ctx, joinTimeout, fmt.Errorf("no answer within %v", joinTimeout))
 	defer cancel()
@@ -51,7 +52,7 @@ func fromEnvironment(ctx context.Context, otherwise func(context.Context) (*proc
 		p, err = alone()
 		p.planning = &planning{dir: dir, exit: exitPlanning}
 	case launched:
-		p, err = fromLauncher(ctx, env)
+		p, err = fromLauncher(ctx, env, embedded)
 	case ranked:
 		p, err = fromBare(ctx)
 	default:
@@ -119,7 +120,7 @@ func switched(lookup func(string) (string, bool), name string) (bool, error) {
 }
 
 // fromLauncher joins a job that gorun started. The ranks on a host share its CPUs.
-func fromLauncher(ctx context.Context, env control.Env) (*process, error) {
+func fromLauncher(ctx context.Context, env control.Env, embedded bool) (*process, error) {
 	secret, err := control.InheritedSecret(env.SecretFD, env.SecretPipe)
 	if err != nil {
 		return nil, err
@@ -130,14 +131,18 @@ func fromLauncher(ctx context.Context, env control.Env) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	fabric, err := listen(env.Bind, env.Job, secret, cores)
+	var outage time.Duration // Go programs reconnect after an outage, which is quicker than TCP's retransmission
+	if embedded {            // others would fail, or return to their last snapshot
+		outage = env.HostTimeout
+	}
+	fabric, err := listen(env.Bind, env.Job, secret, cores, outage)
 	if err != nil {
 		return nil, errors.Join(err, client.Close())
 	}
 	return &process{
 		name: env.Job, mark: markOf(secret), job: client, fabric: fabric, saves: env.Checkpoint,
 		emergency: emergency{possible: env.Emergency, fallback: env.Fallback},
-		stall:     env.Stall, patience: env.Patience, grace: env.Grace, flight: env.Flight,
+		stall:     env.Stall, patience: env.Patience + env.HostTimeout, grace: env.Grace, flight: env.Flight,
 		elastic: true, quiet: true, cores: cores, share: !set,
 		counts:     rankCounts{env.WorldSize, env.LocalWorldSize},
 		histograms: steptime.HistogramPace{Every: env.Histograms},
@@ -227,7 +232,7 @@ func fromStep(ctx context.Context) (*process, error) {
 // rendezvous through which the rank has found the other ranks.
 func bareRank(bare *control.Bare, rank int) (*process, error) {
 	cores := usableCPUs()
-	fabric, err := listen(bare.Bind(), bare.Job(), bare.Secret(), cores)
+	fabric, err := listen(bare.Bind(), bare.Job(), bare.Secret(), cores, control.DefaultHostTimeout)
 	if err != nil {
 		return nil, errors.Join(err, bare.Close())
 	}
@@ -245,8 +250,12 @@ func markOf(secret [control.SecretBytes]byte) string {
 	return hex.EncodeToString(sum[:])[:12]
 }
 
-func listen(bind, job string, secret [control.SecretBytes]byte, cores int) (*tcp.Fabric, error) {
-	return tcp.Listen(tcp.Config{Listen: net.JoinHostPort(bind, "0"), Job: job, Secret: secret, Version: protocol, CRC32C: kernels.CRC32C, Cores: cores})
+// listen opens the data plane. Its connections outlive an outage of the given length; 0 selects the transport's default.
+func listen(bind, job string, secret [control.SecretBytes]byte, cores int, outage time.Duration) (*tcp.Fabric, error) {
+	return tcp.Listen(tcp.Config{
+		Listen: net.JoinHostPort(bind, "0"), Job: job, Secret: secret, Version: protocol, CRC32C: kernels.CRC32C, Cores: cores,
+		Silence: control.ConnectionTimeout(outage),
+	})
 }
 
 // alone returns the process state for a single-rank job without a launcher.

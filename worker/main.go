@@ -50,7 +50,7 @@ func run(f func(ctx context.Context) error, parseFlags func(program string) (hel
 	program := filepath.Base(os.Args[0])
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
-	p, err := fromEnvironment(ctx, fromStep)
+	p, err := fromEnvironment(ctx, false, fromStep)
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "%s: %v\n", program, err)
 		_, status := classify(err)
@@ -185,7 +185,7 @@ func (nothing) Write(p []byte) (int, error) { return len(p), nil }
 // from Comm.Alloc stays allocated until the process exits, because other threads may still use it.
 func Embed(stop <-chan struct{}, f func(ctx context.Context) error) (status int, err error) {
 	// Such a program reads RANK before it joins, so it cannot get its rank from a Slurm step.
-	p, err := fromEnvironment(context.Background(), func(context.Context) (*process, error) { return alone() })
+	p, err := fromEnvironment(context.Background(), true, func(context.Context) (*process, error) { return alone() })
 	if err != nil {
 		_, status = classify(err)
 		return status, err

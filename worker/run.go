@@ -57,7 +57,7 @@ func Run(ctx context.Context, st *State, train func(ctx context.Context, s *Sess
 	if at, ok := seat.Of(ctx); ok {
 		p = (&process{name: at.Name, mark: at.Name, job: at.Job, fabric: at.Fabric, self: at.Self, saves: at.Saves, elastic: true}).start()
 		p.guards = at.Guards
-	} else if p, err = fromEnvironment(ctx, fromStep); err != nil {
+	} else if p, err = fromEnvironment(ctx, false, fromStep); err != nil {
 		return err
 	}
 	err = p.run(ctx, st, train)

@@ -117,7 +117,8 @@ func (p *process) shared(run string) string {
 // longer publish checkpoints.
 func (p *process) current(gen uint64) func(ctx context.Context) error {
 	return func(ctx context.Context) error {
-		ctx, cancel := awake.WithTimeoutCause(ctx, fenceWithin, fmt.Errorf("the job did not report its generation within %v", fenceWithin))
+		within := fenceWithin + p.patience // the launcher may be silent
+		ctx, cancel := awake.WithTimeoutCause(ctx, within, fmt.Errorf("the job did not report its generation within %v", within))
 		defer cancel()
 		var now rendezvous.Generation
 		var err error

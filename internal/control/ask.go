@@ -17,7 +17,7 @@ var _ rendezvous.Store = (*Client)(nil)
 
 // tell sends one message to the launcher and waits until it has been handled, for at most ackTimeout.
 func (c *Client) tell(ctx context.Context, subject string, v any) error {
-	ctx, cancel := withAckTimeout(ctx)
+	ctx, cancel := c.withAckTimeout(ctx)
 	defer cancel()
 	return c.post(ctx, subject, v)
 }
@@ -54,10 +54,25 @@ func (c *Client) wrapSendError(subject string, err error) error {
 	return fmt.Errorf("sending to the launcher at %s (%s): %w", c.env.Broker, subject, err)
 }
 
-// withAckTimeout returns a context that limits the wait for an acknowledgment.
-func withAckTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	return awake.WithTimeoutCause(ctx, ackTimeout, fmt.Errorf("control: no acknowledgement within %v", ackTimeout))
+// withAckTimeout returns a context that limits the wait for an acknowledgment. The limit starts again while the client
+// waits for a silent broker.
+func (c *Client) withAckTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	extended := c.watchExtensions()
+	go func() { // ends with ctx
+		for ctx.Err() == nil {
+			period, stop := awake.WithTimeoutCause(ctx, ackTimeout, errNoAck)
+			<-period.Done()
+			stop()
+			if !extended() {
+				cancel(errNoAck)
+			}
+		}
+	}()
+	return ctx, func() { cancel(context.Canceled) }
 }
+
+var errNoAck = errors.New("control: no acknowledgement in time")
 
 // request retries a request until it gets a response other than "busy", and decodes the response.
 func (c *Client) request(ctx context.Context, subject string, body []byte, within time.Duration) (reply, error) {

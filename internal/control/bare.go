@@ -13,6 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/net/address"
 	"github.com/gorun-ml/gorun/internal/net/retry"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/sys/awake"
 )
 
 // Bare is a rank's control plane client for jobs that have no launcher. Ranks find each other through RANK,
@@ -202,7 +203,7 @@ func (b *Bare) ask(ctx context.Context, op string, v any) (reply, error) {
 }
 
 func (b *Bare) tell(ctx context.Context, op string, v any) error {
-	ctx, cancel := withAckTimeout(ctx)
+	ctx, cancel := awake.WithTimeoutCause(ctx, ConnectionTimeout(DefaultHostTimeout), errNoAck)
 	defer cancel()
 	if _, err := b.ask(ctx, op, v); err != nil {
 		return fmt.Errorf("sending to rank 0 (%s): %w", op, err)

@@ -117,8 +117,8 @@ func serveBareOn(l net.Listener, size int, job string) *bareServer {
 	return s
 }
 
-// keepAlive detects a dead peer in about three seconds.
-var keepAlive = net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 3}
+// keepAlive gives up a silent peer after DefaultHostTimeout.
+var keepAlive = net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: int(DefaultHostTimeout / time.Second)}
 
 func (s *bareServer) accept() {
 	for try := 0; ; try++ {

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -23,7 +25,7 @@ import (
 const (
 	responseTimeout = 2 * time.Second        // a request is retried after this long without a response
 	ackTimeout      = 15 * time.Second       // a message fails after this long without an acknowledgment
-	goneAfter       = 10 * time.Second       // a broker that is unreachable for this long is considered gone
+	goneAfter       = 10 * time.Second       // a broker is gone after this long without a connection; see silence.go
 	pingAlone       = 2 * time.Second        // ping interval if the job has only one broker
 	pingsMissed     = 2                      // consecutive missed pings before the connection is dropped
 	closeWithin     = 2 * time.Second        // maximum duration of Close
@@ -40,21 +42,22 @@ type Client struct {
 	turn   chan struct{} // holds a token while no envelope is in flight
 	seq    uint64        // sequence number of the last envelope; guarded by the token
 
-	reports   *reporter
-	commands  *commands
-	joined    sync.WaitGroup
-	closing   sync.Once
-	link      link
-	refresh   chan struct{} // signaled after a reconnect, to refetch the current command
-	leader    leaderChange
-	paused    atomic.Bool // the launcher has announced that it is suspended
-	pauseSeen atomic.Bool // a broker was found paused since keepLease last checked
-	lease     lease
-	known     knownGeneration
+	reports    *reporter
+	commands   *commands
+	joined     sync.WaitGroup
+	closing    sync.Once
+	link       link
+	refresh    chan struct{} // signaled after a reconnect, to refetch the current command
+	leader     leaderChange
+	paused     atomic.Bool   // the launcher has announced that it is suspended
+	extensions atomic.Uint64 // how often tolerateSilence has restarted the timeouts
+	lease      lease
+	known      knownGeneration
 }
 
 // Dial connects to the control plane that e specifies, and authenticates with the job's secret. Because the broker
-// may be restarting, Dial retries until ctx is done, for at most ten seconds.
+// may be restarting, Dial retries until ctx is done, for at most ten seconds. If the broker is silent, it allows
+// e.HostTimeout more.
 func Dial(ctx context.Context, e Env, secret [SecretBytes]byte) (*Client, error) {
 	return dial(ctx, e, secret, leaseFor)
 }
@@ -64,7 +67,8 @@ func dial(ctx context.Context, e Env, secret [SecretBytes]byte, term time.Durati
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := awake.WithTimeoutCause(ctx, goneAfter, fmt.Errorf("no answer for %v", goneAfter))
+	within := goneAfter + e.HostTimeout
+	ctx, cancel := awake.WithTimeoutCause(ctx, within, fmt.Errorf("no answer for %v", within))
 	defer cancel()
 	c := &Client{
 		env: e, prefix: p, from: nuid.Next(),
@@ -89,7 +93,7 @@ func dial(ctx context.Context, e Env, secret [SecretBytes]byte, term time.Durati
 		c.lease.term, c.lease.renewed = term, time.Now()
 		c.joined.Go(c.keepLease)
 	}
-	c.joined.Go(c.toleratePauses)
+	c.joined.Go(func() { c.tolerateSilence(probeBrokers) })
 	return c, nil
 }
 
@@ -118,7 +122,7 @@ func (c *Client) connect(ctx context.Context, secret [SecretBytes]byte) (*nats.C
 		}),
 		nats.ClosedHandler(func(*nats.Conn) { c.link.close() }),
 	}
-	for try := 1; ; try++ {
+	for try, began := 1, time.Now(); ; try++ {
 		nc, err := nats.Connect("nats://"+c.env.Broker, options...)
 		switch {
 		case err == nil:
@@ -126,9 +130,9 @@ func (c *Client) connect(ctx context.Context, secret [SecretBytes]byte) (*nats.C
 		case errors.Is(err, nats.ErrAuthorization), errors.Is(err, pinned.ErrOther):
 			return nil, fmt.Errorf("%w by the broker at %s of job %s: start the program with gorun, "+
 				"without GORUN_ variables left over from another job", ErrAuth, c.env.Broker, c.env.Job)
-		case retry.Sleep(ctx, backoff(try)) != nil:
+		case retry.Sleep(ctx, backoff(try)) != nil, time.Since(began) > goneAfter && probeBrokers(ctx, c.env.Broker) == brokerExited:
 			return nil, fmt.Errorf("control: broker at %s of job %s: %w (%w): is the launcher still running?",
-				c.env.Broker, c.env.Job, err, context.Cause(ctx))
+				c.env.Broker, c.env.Job, err, cmp.Or[error](context.Cause(ctx), syscall.ECONNREFUSED))
 		}
 	}
 }
@@ -153,7 +157,7 @@ func pingEvery(brokers string) time.Duration {
 
 // LeaseWithin is the longest time that a rank can keep training once it is cut off from the control plane. By then,
 // the rank has noticed the loss and has exited. Cut off means that it cannot reach the launcher, or any coordinator
-// replica that could lead the job.
+// replica that could lead the job. If the launcher is only silent, Env.HostTimeout passes first.
 const LeaseWithin = (pingsMissed+1)*pingAlone + goneAfter
 
 // listen subscribes to the launcher's commands, to leader changes and to requests to resend step reports. It then
@@ -253,7 +257,7 @@ func (c *Client) Commit(ctx context.Context, prev uint64, next rendezvous.Genera
 	if err != nil {
 		return err
 	}
-	ctx, cancel := withAckTimeout(ctx)
+	ctx, cancel := c.withAckTimeout(ctx)
 	defer cancel()
 	if _, err = c.request(ctx, subjectCommit, body, responseTimeout); err != nil {
 		return fmt.Errorf("committing generation %d: %w", next.ID, err)
@@ -302,7 +306,7 @@ func (c *Client) Say(ctx context.Context, line string) error {
 
 // PS returns the state of the job's ranks as JSON, as gorun ps shows it.
 func (c *Client) PS(ctx context.Context) (json.RawMessage, error) {
-	ctx, cancel := withAckTimeout(ctx)
+	ctx, cancel := c.withAckTimeout(ctx)
 	defer cancel()
 	data, err := c.ask(ctx, subjectPS, nil, responseTimeout)
 	if err != nil {
@@ -328,7 +332,7 @@ func (c *Client) close() error {
 	if c.nc.IsConnected() || strings.Contains(c.env.Broker, ",") && c.link.life.Err() == nil { // another broker may accept the reports
 		if err = c.reports.drain(ctx); err == nil && c.nc.IsConnected() {
 			flushing, over := context.WithTimeout(ctx, time.Hour) // FlushWithContext requires a deadline
-			err = c.nc.FlushWithContext(flushing)
+			_ = c.nc.FlushWithContext(flushing)                   // all that matters has been acknowledged, so an outage does no harm now
 			over()
 		}
 	}

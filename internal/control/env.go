@@ -20,23 +20,24 @@ const EmergencyVariable = "GORUN_EMERGENCY"
 // Env is the configuration that a worker receives in environment variables. The job's secret is not included. It is
 // passed through the inherited file descriptor SecretFD.
 type Env struct {
-	Job        string // job's ID
-	Broker     string // host:port of the control plane
-	Member     string // this process's member ID
-	Host       string // this host's name
-	Slot       int
-	Bind       string // address that the data plane listens on
-	SecretFD   int
-	SecretPipe string        // see SecretPipeVariable; set by the agent that creates the pipe
-	Stall      time.Duration // time without a heartbeat before a rank is considered stalled; 0 for never
-	Patience   time.Duration // how long the job may wait for ranks to start or hosts to join
-	Grace      time.Duration // how long ranks have to exit after being asked to
-	Checkpoint Checkpointing
-	Emergency  bool   // the launcher can regroup surviving ranks to save a last checkpoint (older launchers cannot)
-	Fallback   string // fallback directory for a blocking checkpoint that cannot be written; "" for none
-	Guards     Guards
-	Flight     string // directory for flight records of failed generations; "" for none
-	Histograms int    // steps between parameter histograms; 0 for none
+	Job         string // job's ID
+	Broker      string // host:port of the control plane
+	Member      string // this process's member ID
+	Host        string // this host's name
+	Slot        int
+	Bind        string // address that the data plane listens on
+	SecretFD    int
+	SecretPipe  string        // see SecretPipeVariable; set by the agent that creates the pipe
+	Stall       time.Duration // time without a heartbeat before a rank is considered stalled; 0 for never
+	HostTimeout time.Duration // how long to wait for a silent launcher or peer
+	Patience    time.Duration // how long the job may wait for ranks to start or hosts to join
+	Grace       time.Duration // how long ranks have to exit after being asked to
+	Checkpoint  Checkpointing
+	Emergency   bool   // the launcher can regroup surviving ranks to save a last checkpoint (older launchers cannot)
+	Fallback    string // fallback directory for a blocking checkpoint that cannot be written; "" for none
+	Guards      Guards
+	Flight      string // directory for flight records of failed generations; "" for none
+	Histograms  int    // steps between parameter histograms; 0 for none
 
 	// The remaining fields are for programs that don't use gorun's worker API.
 	Rank, LocalRank, WorldSize, LocalWorldSize int
@@ -73,6 +74,7 @@ func (e Env) Environ() []string {
 		"GORUN_RESUME=" + strconv.FormatBool(e.Checkpoint.Resume), "GORUN_RESUME_RUN=" + e.Checkpoint.Run,
 		"GORUN_CHECKPOINT_ARGUMENTS=" + e.Checkpoint.Arguments,
 		"GORUN_FLIGHT=" + e.Flight, "GORUN_HISTOGRAMS=" + n(e.Histograms), EmergencyVariable + "=" + strconv.FormatBool(e.Emergency), "GORUN_FALLBACK=" + e.Fallback,
+		"GORUN_HOST_TIMEOUT=" + e.HostTimeout.String(),
 		"RANK=" + n(e.Rank), "LOCAL_RANK=" + n(e.LocalRank), "WORLD_SIZE=" + n(e.WorldSize),
 		"LOCAL_WORLD_SIZE=" + n(e.LocalWorldSize),
 		"MASTER_ADDR=" + e.MasterAddr, "MASTER_PORT=" + n(e.MasterPort),
@@ -117,6 +119,7 @@ func ParseEnv(lookup func(string) (string, bool)) (e Env, ok bool, err error) {
 	e.Slot, e.SecretFD = number("GORUN_SLOT"), number("GORUN_SECRET_FD")
 	e.SecretPipe = text(SecretPipeVariable)
 	e.Stall, e.Patience, e.Grace = duration("GORUN_STALL"), duration("GORUN_PATIENCE"), duration("GORUN_GRACE")
+	e.HostTimeout = duration("GORUN_HOST_TIMEOUT")
 	e.Checkpoint = Checkpointing{
 		Dir: text("GORUN_CHECKPOINT_DIR"), Every: number("GORUN_CHECKPOINT_EVERY"), Interval: duration("GORUN_CHECKPOINT_INTERVAL"),
 		Keep: number("GORUN_CHECKPOINT_KEEP"), KeepFor: duration("GORUN_CHECKPOINT_KEEP_FOR"),

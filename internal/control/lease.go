@@ -15,10 +15,10 @@ import (
 // In a job with several coordinator replicas, a network partition can isolate some ranks together with one replica.
 // That replica's broker still responds, but the replica cannot make decisions. The majority considers the isolated
 // ranks lost and restarts them elsewhere. To prevent split brain, each client holds a lease that only the leader
-// renews. The client shuts down when it cannot renew the lease, which is guaranteed to happen within LeaseWithin.
+// renews. A rank stops training when it cannot renew the lease, which is guaranteed to happen within LeaseWithin.
 //
-// A pause of the rank or of the coordinators should not kill the rank, because it may hold the only copy of some
-// state. After a pause the lease expires but the client stays alive, and AwaitLease blocks training.
+// A pause or a short outage should not kill the rank, because it may hold the only copy of some
+// state (see silence.go). The lease then expires but the client stays alive, and AwaitLease blocks training.
 
 const (
 	leaseFor   = goneAfter       // lease term, measured from when the renewal was requested
@@ -67,7 +67,12 @@ func (l *lease) age() (age time.Duration, valid bool) {
 // returns immediately if the rank's lease, its time-limited permission to train, has never lapsed. Otherwise it
 // waits for the leader to confirm that the rank has not been replaced. It also returns if ctx is done or the client
 // shuts down.
+//
+// It also waits if so many step reports are undelivered that later ones would soon be dropped.
 func (c *Client) AwaitLease(ctx context.Context, generation uint64) {
+	if len(c.reports.queue) > maxReports*3/4 {
+		_ = c.reports.drain(ctx) // it fails only for the reasons that end this wait
+	}
 	for try := 1; ctx.Err() == nil && c.link.life.Err() == nil; try++ {
 		if _, valid := c.lease.age(); valid {
 			return
@@ -85,10 +90,11 @@ func (c *Client) AwaitLease(ctx context.Context, generation uint64) {
 // keepLease renews the lease periodically. It shuts down the client if no renewal succeeds for the full duration of
 // a lease.
 func (c *Client) keepLease() {
+	extended := c.watchExtensions()
 	holdLease(c.link.life, c.lease.term, func(ctx context.Context) error {
 		asked := time.Now()
 		_, err := c.once(ctx, subjectLease, nil, responseTimeout)
-		if excused := c.pauseSeen.Swap(false); err == nil {
+		if excused := extended(); err == nil {
 			c.lease.renew(asked)
 		} else if excused {
 			return nil // keep the client alive, but let its lease expire
@@ -96,7 +102,7 @@ func (c *Client) keepLease() {
 		return err
 	})
 	// This has no effect if the link has already ended.
-	c.link.end(fmt.Errorf("%w: the job's leader was unreachable for %v, and the job may be continuing elsewhere", ErrLost, c.lease.term))
+	c.link.end(fmt.Errorf("%w: the job's leader was unreachable for more than %v, and the job may be continuing elsewhere", ErrLost, c.lease.term))
 	c.nc.Close()
 }
 

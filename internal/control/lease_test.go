@@ -61,7 +61,7 @@ func TestALeaseEndsWithTheLast(t *testing.T) {
 	second.Store(false)
 	start := time.Now()
 	_, err = c.Watch(t.Context(), 0)
-	if !errors.Is(err, ErrLost) || !strings.Contains(err.Error(), "the job's leader was unreachable for "+term.String()) {
+	if !errors.Is(err, ErrLost) || !strings.Contains(err.Error(), "the job's leader was unreachable for more than "+term.String()) {
 		t.Errorf("nobody leads, and a watch ends with %v", err)
 	}
 	if took := time.Since(start); took > late.Bound(10*time.Second) { // the broker's own timeout plus one poll

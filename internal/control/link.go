@@ -69,7 +69,7 @@ func (l *link) extend(nc *nats.Conn) {
 // hold mu.
 func (l *link) countDown(nc *nats.Conn) {
 	l.gone = awake.AfterFunc(goneAfter, func() {
-		l.end(fmt.Errorf("%w: its broker was unreachable for %v", ErrLost, goneAfter))
+		l.end(fmt.Errorf("%w: its broker was unreachable for more than %v", ErrLost, goneAfter))
 		nc.Close()
 	})
 }

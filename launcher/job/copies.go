@@ -2,13 +2,12 @@ package job
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
 )
-
-// Code that kills or abandons a live rank must call onlyCopy first. If it returns true, the job waits for
-// control.StallOnlyCopy times the stall timeout, or avoids giving up the rank.
 
 // onlyCopy reports whether killing or abandoning some worker processes would lose training state, because they hold
 // its only copy. The predicate "lost" selects those processes.
@@ -66,16 +65,33 @@ func onHost(host string) func(*candidate) bool {
 	return func(c *candidate) bool { return c.host == host }
 }
 
-// awaitedNote is the common text of the warnings that the job keeps waiting for an unresponsive rank or host,
-// because it holds the only copy of some training state.
-const awaitedNote = ": giving it up would lose trained state: waiting up to "
+// The common texts of the warnings that the job keeps waiting for an unresponsive rank or host.
+const (
+	waitingNote = ": waiting for an answer for up to "
+	awaitedNote = ": giving it up would lose trained state: waiting up to "
+)
 
-// awaitRank warns that the job keeps waiting for an unresponsive rank because it holds the only copy of some
-// training state. It warns at most once per step.
+// waitNote returns the end of such a warning, with the flag that sets the limit.
+func (j *Job) waitNote(cost lossCost, limit time.Duration) string {
+	note, flag := waitingNote, "--stall"
+	if cost == losesWork {
+		note = awaitedNote
+	}
+	if limit == j.HostTimeout {
+		flag = "--host-timeout"
+	}
+	return fmt.Sprintf("%s%v (see %s)", note, limit, flag)
+}
+
+// awaitRank warns that the job keeps waiting for an unresponsive rank. It warns at most once per step.
 func (j *Job) awaitRank(e Awaited) {
 	if c := j.members[e.Member]; c != nil && !c.exited && !j.announced(c) {
 		c.awaited, c.awaitedAt = true, j.steps
-		j.about(c).warn("rank %d (host %s, pid %d) %s%s%v (see --stall)", c.rank, c.host, c.pid, e.Why, awaitedNote, e.Within)
+		cost := losesWork
+		if e.Replicated {
+			cost = irreversible
+		}
+		j.about(c).warn("rank %d (host %s, pid %d) %s%s", c.rank, c.host, c.pid, e.Why, j.waitNote(cost, e.Within))
 	}
 }
 

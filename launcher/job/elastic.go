@@ -28,20 +28,20 @@ const (
 
 // hostRecord is the job's state for one host.
 type hostRecord struct {
-	agent         string     // name of its current agent; "" if that is the host's name
-	lost          time.Time  // when it was last lost
-	up            time.Time  // when it joined; zero if it was there from the start
-	losses        int        // number of recent losses
-	draining      bool       // its ranks must leave
-	closed        bool       // the host is drained for the whole cluster, and offers slots again when that drain ends
-	leaves        bool       // it is shutting down; its agent exits once it has no ranks
-	emptied       bool       // the end of the drain has been logged
-	roomBy        time.Time  // deadline for finding room elsewhere, or the drain is canceled or the job ends; zero if there is room
-	overcommitted bool       // there was no room, and its ranks move anyway
-	idle          time.Time  // since when the job has held surplus slots on it; zero if it holds none
-	holders       []Share    // additional agents that hold its slots for the job
-	pause         *hostPause // nil unless it is paused
-	shrunk        bool       // its agents were started with more slots than they hold
+	agent         string       // name of its current agent; "" if that is the host's name
+	lost          time.Time    // when it was last lost
+	up            time.Time    // when it joined; zero if it was there from the start
+	losses        int          // number of recent losses
+	draining      bool         // its ranks must leave
+	closed        bool         // the host is drained for the whole cluster, and offers slots again when that drain ends
+	leaves        bool         // it is shutting down; its agent exits once it has no ranks
+	emptied       bool         // the end of the drain has been logged
+	roomBy        time.Time    // deadline for finding room elsewhere, or the drain is canceled or the job ends; zero if there is room
+	overcommitted bool         // there was no room, and its ranks move anyway
+	idle          time.Time    // since when the job has held surplus slots on it; zero if it holds none
+	holders       []Share      // additional agents that hold its slots for the job
+	silence       *hostSilence // nil while it answers
+	shrunk        bool         // its agents were started with more slots than they hold
 }
 
 // cool returns the end of a lost host's cooldown, after which the job may use the host again.
@@ -84,11 +84,14 @@ func (j *Job) usable(site int) bool {
 
 // room returns the total number of slots on the hosts where ranks may be started. If there is no limit, it returns
 // a very large number (unbounded).
-func (j *Job) room() int {
+func (j *Job) room() int { return j.roomExcept(func(int) bool { return false }) }
+
+// roomExcept is like room, without the hosts whose index satisfies skip.
+func (j *Job) roomExcept(skip func(site int) bool) int {
 	total := 0
 	for site, n := range j.Capacity {
 		switch {
-		case !j.usable(site):
+		case !j.usable(site) || skip(site):
 		case n == 0 || j.Oversubscribe && !j.elastic():
 			return unbounded
 		default:
@@ -236,7 +239,7 @@ func (j *Job) hostUp(e HostUp, now time.Time) {
 	if !j.elastic() {
 		j.short = time.Time{}
 	}
-	j.Capacity[site], s.agent, s.up, s.pause = e.slots, e.agent, now, nil
+	j.Capacity[site], s.agent, s.up, s.silence = e.slots, e.agent, now, nil
 	s.draining, s.leaves, s.emptied, s.overcommitted = false, false, false, false // a host that was still draining would not have been recruited
 	j.do(UseAgent{e.host, e.agent, e.hello})
 	j.at(e.host).note("host %s %s with %s", e.host, how, words.Plural(e.slots, "slot"))

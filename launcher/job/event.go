@@ -72,21 +72,23 @@ type (
 		Member string          `json:"member"`
 		Shards []control.Shard `json:"shards"`
 	}
-	// Awaited reports that a rank would be killed as stalled, but holds the only copy of some training state. The
-	// job waits up to Within for it.
+	// Awaited reports that a rank is unresponsive, and that the job waits up to Within for it.
 	Awaited struct {
-		Member string        `json:"member"`
-		Why    string        `json:"why"`
-		Within time.Duration `json:"within"`
+		Member     string        `json:"member"`
+		Why        string        `json:"why"`
+		Within     time.Duration `json:"within"`
+		Replicated bool          `json:"replicated,omitempty"` // other ranks hold its state
 	}
-	// HostPaused reports that a host's kernel responds but its agent doesn't. Over is set when the pause has ended.
+	// HostPaused reports that a host's kernel responds but its agent doesn't or, with Unreachable, that neither does.
+	// Over is set when the host responds again.
 	HostPaused struct {
-		Host string `json:"host"`
-		Over bool   `json:"over,omitempty"`
+		Host        string `json:"host"`
+		Over        bool   `json:"over,omitempty"`
+		Unreachable bool   `json:"unreachable,omitempty"`
 	}
 	// Slowed reports a straggler: a rank that keeps its peers waiting at every step.
 	Slowed struct{ slowness }
-	// HostLost reports that a host has stopped responding, or that its agent has exited.
+	// HostLost reports evidence that a host's agent is gone, such as its exit or a refused connection.
 	HostLost struct{ Host, Why string }
 	// StopAsked is a request to stop the job. A second signal normally kills the ranks, but two kinds of request
 	// never count as one. A request that is Relayed from another host doesn't, because schedulers signal all

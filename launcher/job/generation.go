@@ -18,7 +18,7 @@ const maxStranded = 3
 
 // stranded handles a live rank's report that it has lost its connections to its peers. It makes all ranks reconnect
 // by forming a new generation, and fails the job after too many such attempts. There is no limit if connecting
-// failed only because a peer was still busy.
+// failed only because a peer was still busy, or a host was silent.
 func (j *Job) stranded(e Stranded, now time.Time) {
 	s := e.Stranded
 	c := j.members[s.Member]
@@ -31,7 +31,8 @@ func (j *Job) stranded(e Stranded, now time.Time) {
 	}
 	j.damage(s)
 	late := j.members[e.late]
-	if late == nil {
+	silence := j.silenceExplains(s.Generation)
+	if late == nil && !silence {
 		j.unlink(s, now) // reports from older generations count too
 	}
 	if c.exited || s.Generation != j.gen.ID || j.phase != training {
@@ -46,9 +47,13 @@ func (j *Job) stranded(e Stranded, now time.Time) {
 	}
 	if late != nil {
 		j.regroupWhy = fmt.Sprintf("rank %d (pid %d on %s) is still in its own code: others continue to wait for it", late.rank, late.pid, late.host)
-		if j.announced(late) || j.onPausedHost(late) {
+		if j.announced(late) || j.onSilentHost(late) {
 			j.regroupWhy = fmt.Sprintf("rank %d (pid %d on %s) has not connected yet: others continue to wait for it", late.rank, late.pid, late.host)
 		}
+		j.stuckFrom = 0
+		return
+	}
+	if silence {
 		j.stuckFrom = 0
 		return
 	}

@@ -76,7 +76,7 @@ func (j *Job) Handle(e Event, now time.Time) []Act {
 	case Awaited:
 		j.awaitRank(e)
 	case HostPaused:
-		j.hostPaused(e, now)
+		j.recordSilence(e, now)
 	case Slowed:
 		j.slow(e, now)
 	case HostLost:

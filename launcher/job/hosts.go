@@ -84,6 +84,9 @@ func (j *Job) hostLost(host, why string, now time.Time) {
 		return
 	}
 	host = j.Sites[site]
+	if s := j.silenceOf(site); s != nil && s.kind == unreachableHost {
+		j.isolatedUntil = later(j.isolatedUntil, s.since.Add(j.HostTimeout))
+	}
 	j.lost[site] = why
 	j.forgive(now)
 	together := j.lostTogether(site)
@@ -155,7 +158,7 @@ func (j *Job) lostTogether(site int) bool {
 
 // fence prevents split-brain training. Ranks on a partitioned host would not learn of a new generation, and may
 // keep training until their lease expires. fence therefore blocks new generations and new processes for that long
-// (control.LeaseWithin).
+// (control.LeaseWithin, after what is left of Rules.HostTimeout).
 //
 // It does nothing if a reachable rank also holds training state, because the unreachable ranks can't complete a
 // step without that rank.
@@ -174,14 +177,14 @@ func (j *Job) fence(now time.Time) {
 	if !unseen {
 		return
 	}
-	j.fenced = now.Add(control.LeaseWithin)
+	j.fenced = later(now, j.isolatedUntil).Add(control.LeaseWithin)
 	for i := range j.slots {
 		if s := &j.slots[i]; !s.retired && s.current.exited {
 			s.startAt = j.fenced
 		}
 	}
 	j.at("").warn("no rank with the job's state is reachable: waiting %v for any survivors to exit, "+
-		"then resuming from the newest checkpoint", control.LeaseWithin)
+		"then resuming from the newest checkpoint", round(j.fenced.Sub(now)))
 }
 
 // hold marks all ranks of the newest generation as holding the training state. It is called when the generation

@@ -24,10 +24,6 @@ var voyages = flag.Int("islands", 500, "play so many random schedules of hosts t
 // off, are wrongly declared lost and return, while ranks die. Messages to or from an isolated host arrive when it
 // returns. If a whole generation is isolated, it keeps training until its leases expire. As in TestSchedules, a
 // seed identifies a schedule.
-//
-// Injected bugs make this many of the first 2,000 schedules fail: 271 without fencing, 187 if only starts are
-// fenced, 144 if the fence lasts half as long, 59 if new ranks count as holding the state, and 18 if a returned
-// host counts as lost.
 func TestIslands(t *testing.T) {
 	testsize.Long(t)
 	var all voyage
@@ -49,9 +45,6 @@ func TestIslands(t *testing.T) {
 
 // TestAllHostsAreCutOff is like TestIslands, but with checkpoints and with partitions that may isolate every host
 // from the coordinator. The job, elastic or not, must resume from a checkpoint when hosts return.
-//
-// Injected bugs make this many of the 500 schedules fail: 273 if losing the last host ends the job, 98 if ranks are
-// started while there is no host, 58 if each host lost in one fault counts as a restart, and 37 without fencing.
 func TestAllHostsAreCutOff(t *testing.T) {
 	testsize.Long(t)
 	var all voyage
@@ -152,6 +145,7 @@ func playIslands(seed uint64, whole bool) (wrong string, saw voyage, log []strin
 	rules := Rules{
 		Job: "7f3a", Host: "keepers", Sites: w.hosts, Placed: placed, Capacity: capacity, NP: np, Spares: spares, Restarts: 1000, Source: true,
 		StartTimeout: time.Minute, Grace: 5 * time.Second, MinNP: 1, MaxNP: np, ElasticTimeout: time.Hour, Joins: seed%2 == 1,
+		HostTimeout: []time.Duration{time.Second, 15 * time.Second, time.Minute}[seed%3], HostsReturn: true,
 	}
 	w.whole = whole
 	if whole {
@@ -194,6 +188,8 @@ func playIslands(seed uint64, whole bool) (wrong string, saw voyage, log []strin
 		w.saw.hostless++
 	case whole && v.Restarts > w.saw.cuts+w.saw.rumours+w.saw.deaths:
 		w.fail("%d restarts for %+v", v.Restarts, w.saw)
+	case rules.HostTimeout == time.Minute && w.saw.anew > 0 && w.saw.deaths+w.saw.rumours == 0:
+		w.fail("outages of less than a minute have lost the state")
 	case !v.OK || v.Steps != w.target:
 		w.fail("verdict %+v (%v), want %d steps", v, v.Cause, w.target)
 	}
@@ -452,12 +448,12 @@ func (w *islands) cutOff() {
 		w.note("%s is cut off", host)
 		w.after(time.Second+w.upTo(2*time.Second), func() { // failure detection
 			if w.away[host] && w.cut == this {
-				w.tell(HostLost{w.agents[host], "it doesn't answer any more"})
+				w.tell(HostPaused{Host: w.agents[host], Unreachable: true})
 			}
 		})
 		for _, p := range w.all() {
 			if p.host == host {
-				w.after(leaseAtLeast+w.upTo(control.LeaseWithin-leaseAtLeast), func() { // its lease expires
+				w.after(w.job.HostTimeout+leaseAtLeast+w.upTo(control.LeaseWithin-leaseAtLeast), func() { // its lease expires
 					if w.away[host] && w.cut == this {
 						w.end(p, Ending{Status: 1})
 					}
@@ -470,6 +466,7 @@ func (w *islands) cutOff() {
 		w.note("%v are back", hosts)
 		clear(w.away)
 		for _, host := range hosts {
+			w.after(0, func() { w.tell(HostPaused{Host: w.agents[host], Over: true}) })
 			for _, do := range w.held[host] {
 				w.after(0, do)
 			}

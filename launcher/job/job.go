@@ -42,6 +42,7 @@ type Job struct {
 	held                bool                    // all of gen's ranks hold the training state
 	earlier             []rendezvous.Generation // older generations that ranks may still be running in
 	fenced              time.Time               // no generation is formed before this time, as unreachable ranks may still train
+	isolatedUntil       time.Time               // ranks on lost hosts may wait for the launcher until then
 	joined              time.Time               // when the first rank registered; zero if none has
 	values, finalValues *control.Values         // from step reports, and from rank 0's finish record
 	bundle              *control.Bundle         // from rank 0's finish record
@@ -73,12 +74,14 @@ type Job struct {
 	steps         int
 	epochs        int
 	saves         saves
-	stuckAt       int               // step count when ranks first lost their connections to each other
-	regroupWhy    string            // why the ranks have asked for a new generation
-	stuckFrom     uint64            // generation in which ranks first lost their connections
-	broken        map[link][]uint64 // the generations in which each link has failed since brokenAt
-	brokenAt      int               // step count when broken was last cleared
-	damaged       map[link]int      // corrupted frames per link
+	stuckAt       int                    // step count when ranks first lost their connections to each other
+	regroupWhy    string                 // why the ranks have asked for a new generation
+	stuckFrom     uint64                 // generation in which ranks first lost their connections
+	returned      time.Time              // when a silent host last answered again
+	returnedIn    uint64                 // the generation at that time
+	broken        map[link]*linkFailures // since brokenAt
+	brokenAt      int                    // step count when broken was last cleared
+	damaged       map[link]int           // corrupted frames per link
 	repeated      sameStepFailures
 	outage        outage
 	cause         *Cause
@@ -107,7 +110,7 @@ func New(r Rules, now time.Time) *Job {
 	j := &Job{
 		Rules: r, Started: now, top: r.MaxNP, attempt: 1,
 		members: map[string]*candidate{}, lost: map[int]string{}, hostRecords: map[int]*hostRecord{}, shut: map[string]time.Time{},
-		broken: map[link][]uint64{}, damaged: map[link]int{}, summaries: map[int][]string{},
+		broken: map[link]*linkFailures{}, damaged: map[link]int{}, summaries: map[int][]string{},
 	}
 	for _, site := range r.Placed {
 		j.slots = append(j.slots, slot{site: site})

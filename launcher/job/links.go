@@ -36,21 +36,44 @@ func (j *Job) linkOf(one, other string) (l link, ok bool) {
 	return link{min(a.host, b.host), max(a.host, b.host)}, true
 }
 
+// linkFailures records the failures of a link since the last completed step.
+type linkFailures struct {
+	since       time.Time
+	generations []uint64
+	announced   bool
+}
+
 // unlink records that a rank failed to connect to a peer on another host. If the link between the two hosts fails
-// repeatedly, it drops one of them from the job.
+// repeatedly, one of them is treated as unreachable: the job waits as long as for such a host, and then drops it.
 func (j *Job) unlink(s control.Stranded, now time.Time) {
 	if j.steps > j.brokenAt {
 		clear(j.broken) // the links have worked since
 		j.brokenAt = j.steps
 	}
 	l, ok := j.linkOf(s.Member, s.Peer)
-	if !ok || slices.Contains(j.broken[l], s.Generation) {
+	if !ok {
 		return
 	}
-	j.broken[l] = append(j.broken[l], s.Generation)
-	if len(j.broken[l]) >= maxLinkFailures {
-		j.dropHostOf(l, now)
+	if j.broken[l] == nil {
+		j.broken[l] = &linkFailures{since: now}
 	}
+	f := j.broken[l]
+	if slices.Contains(f.generations, s.Generation) {
+		return
+	}
+	if f.generations = append(f.generations, s.Generation); len(f.generations) < maxLinkFailures {
+		return
+	}
+	host := j.worse(l)
+	cost := j.costOfHosts(func(site int) bool { return j.Sites[site] == host || j.isSilent(site) })
+	limit, _ := j.silenceLimit(unreachableHost, cost)
+	if now.Sub(f.since) >= limit {
+		j.dropHostOf(l, now)
+	} else if !f.announced {
+		f.announced = true
+		j.at(host).warn("hosts %s can't reach each other%s", l, j.waitNote(irreversible, limit))
+	}
+	j.stuckFrom = 0 // this limit replaces the one on attempts to reconnect
 }
 
 // damage counts a rank's report of data that was corrupted in transit between two hosts. It warns at the 1st, 10th,

@@ -79,7 +79,8 @@ type pauseWorld struct {
 	awaited, expired, replaced int
 }
 
-func playPauses(seed uint64) *pauseWorld {
+// newPauseWorld returns a random job that has begun to train.
+func newPauseWorld(seed uint64, hostTimeout time.Duration) *pauseWorld {
 	w := &pauseWorld{r: rand.New(rand.NewPCG(seed, 17)), now: time.Unix(1000, 0), stalls: NewStalls(simStall), hosts: map[string]time.Time{}, said: map[string]int{}}
 	np := 2 + w.r.IntN(5)
 	switch w.r.IntN(3) {
@@ -99,10 +100,16 @@ func playPauses(seed uint64) *pauseWorld {
 	w.job = New(Rules{
 		Job: "7f3a", Host: "a", Sites: []string{"a", "b", "c"}, Placed: placed, Capacity: []int{0, 0, 0}, NP: np, Restarts: 3, Source: true,
 		StartTimeout: 2 * simLong, Grace: 5 * time.Second, Stall: simStall, HostStall: simStall * time.Duration(w.r.IntN(2)),
+		HostTimeout: hostTimeout,
 	}, w.now)
 	spaceReviews(w.job, seed)
 	w.act(w.job.Begin(w.now))
 	w.train()
+	return w
+}
+
+func playPauses(seed uint64) *pauseWorld {
+	w := newPauseWorld(seed, 0)
 	for i := 0; i < 3 && w.wrong == ""; i++ {
 		restarts, began := w.job.restarts+w.job.forgiven, w.now
 		clear(w.said)
@@ -115,6 +122,12 @@ func playPauses(seed uint64) *pauseWorld {
 			w.fail("others had the state, and training paused for %v", took)
 		}
 	}
+	w.finish()
+	return w
+}
+
+// finish ends training, and checks that the job succeeds.
+func (w *pauseWorld) finish() {
 	for _, m := range w.gen.Members {
 		w.tell(Finished{control.Finish{Member: m.ID, Generation: w.gen.ID, Step: w.steps}})
 	}
@@ -126,7 +139,6 @@ func playPauses(seed uint64) *pauseWorld {
 	if v := w.job.Verdict(w.now); !w.job.Ended() || !v.OK {
 		w.fail("the job has not finished: %v", v.Cause)
 	}
-	return w
 }
 
 // review lets time pass until a postponed review has taken place.

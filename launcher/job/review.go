@@ -41,7 +41,7 @@ func (j *Job) review(now time.Time) {
 	j.reviews.last, j.reviews.due = now, time.Time{}
 	j.endTraining(now)
 	j.nextPhase(now)
-	j.giveUpPaused(now)
+	j.giveUpSilentHosts(now)
 	j.adapt(now)
 	j.clock(now)
 	if !j.emergency(now) && j.regroup(now) {

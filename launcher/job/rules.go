@@ -31,6 +31,9 @@ type Rules struct {
 	// agent doesn't) is tolerated if other hosts have a copy of its training state. Without such a copy, the limit
 	// is a multiple of Stall. If Stall is 0, paused hosts are never treated as lost.
 	Stall, HostStall time.Duration
+	// HostTimeout is how long a host or a rank may be silent before the job does anything irreversible about it.
+	HostTimeout time.Duration `json:",omitempty"`
+	HostsReturn bool          `json:",omitempty"` // a new agent can be started on a host that was given up
 	// MinNP and MaxNP bound the size of an elastic job. Both are 0 for a fixed-size job.
 	MinNP, MaxNP   int
 	ElasticTimeout time.Duration // how long to wait with fewer than MinNP ranks

@@ -19,6 +19,9 @@ const stallSaves = 60
 // multiple of the heartbeat timeout. After maxDoublings, that delay exceeds stallFixed.
 const stallScript, maxDoublings = 6, 6
 
+// stopNoticed is how long an agent may take to report that a signal has stopped a rank.
+const stopNoticed = time.Second
+
 // dumpFor is how long a hung rank has to dump its stacks before it is killed.
 const dumpFor = time.Second
 
@@ -129,7 +132,7 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 		case quiet >= s.reportAfter():
 			h.overdue = true
 			s.heartbeats[m.ID] = h
-			silent = append(silent, hanging{Stalled{m.ID, silentFor(quiet), true, false}, quiet})
+			silent = append(silent, hanging{Stalled{m.ID, silentFor(quiet), true, false}, min(quiet, now.Sub(j.returned))})
 		case h.pulse.Doing == control.Works && kept >= works, h.pulse.Doing == control.Saves && kept >= stallSaves*s.limit:
 			if kept > busy.since {
 				busy = hanging{Stalled{m.ID, keeps("kept", kept, h.pulse.Doing), false, false}, kept}
@@ -139,14 +142,14 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 		}
 	}
 	switch {
-	case slices.ContainsFunc(silent, func(h hanging) bool { return j.onPausedHost(j.members[h.member]) }):
-		s.woke = now // the job decides about the host as a whole
+	case slices.ContainsFunc(silent, func(h hanging) bool { return j.onSilentHost(j.members[h.member]) }):
+		s.woke, s.moved = now, now // the job decides about the host as a whole
 	case heldUp && len(silent) > 0:
-		if only := j.onlyCopy(among(quietOnes...)); only || now.Sub(s.woke) >= s.reportAfter() {
-			return s.judge(j, only, silent...)
+		if cost := j.costOfRanks(quietOnes...); cost == losesWork || now.Sub(s.woke) >= s.reportAfter() {
+			return s.judge(j, cost, silent...)
 		}
 	case busy.since > 0: // one at a time, because other ranks may be late only because of this one
-		return s.judge(j, j.onlyCopy(among(busy.member)), busy)
+		return s.judge(j, j.costOfRanks(busy.member), busy)
 	case late.since > 0:
 		return []Event{late.Stalled}
 	}
@@ -202,17 +205,20 @@ func (s *Stalls) holdings(j *Job) (news []Event) {
 	return news
 }
 
-// judge returns a Stalled event for each hung rank. onlyCopy means that the ranks hold the only copy of some
-// training state. The timeout is then multiplied by control.StallOnlyCopy. Until it expires, judge returns Awaited
-// events instead, which announce the wait.
-func (s *Stalls) judge(j *Job, onlyCopy bool, ranks ...hanging) (all []Event) {
-	within := control.StallOnlyCopy * s.limit
+// judge returns a Stalled event for each hung rank whose limit has passed, given the cost of killing the ranks. For
+// the others it returns Awaited events, which announce the wait.
+func (s *Stalls) judge(j *Job, cost lossCost, ranks ...hanging) (all []Event) {
+	rules := Rules{Stall: s.limit, HostTimeout: j.HostTimeout}
 	for _, h := range ranks {
-		switch {
-		case !onlyCopy || h.since >= within:
+		c, kind := j.members[h.member], stoppedRank
+		if h.silent && c.frozen.pid == 0 {
+			kind = silentRank
+		}
+		switch within, _ := rules.silenceLimit(kind, cost); {
+		case h.since >= within, !h.silent && cost != losesWork: // a hang in the program's code is not silence
 			all = append(all, h.Stalled)
-		case !j.announced(j.members[h.member]):
-			all = append(all, Awaited{h.member, h.why, within})
+		case !j.announced(c) && (cost == losesWork || h.since >= s.limit+stopNoticed):
+			all = append(all, Awaited{Member: h.member, Why: h.why, Within: within, Replicated: cost != losesWork})
 		}
 	}
 	return all
@@ -235,7 +241,7 @@ func (s *Stalls) lingering(j *Job, now time.Time) (all []Event) {
 		if h, known := s.heartbeats[c.member]; !known {
 			s.heartbeats[c.member] = heartbeat{at: now, assumed: true}
 		} else if quiet := now.Sub(h.at); quiet >= limit {
-			all = append(all, s.judge(j, j.onlyCopy(among(c.member)), hanging{Stalled{c.member, silentFor(quiet), true, false}, quiet})...)
+			all = append(all, s.judge(j, j.costOfRanks(c.member), hanging{Stalled{c.member, silentFor(quiet), true, false}, quiet})...)
 		}
 	}
 	return all

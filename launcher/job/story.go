@@ -89,11 +89,11 @@ func (j *Job) Story(e Event, acts []Act) (entries []control.Event) {
 	for _, a := range acts {
 		switch a := a.(type) {
 		case Note:
-			if why, lost := strings.CutPrefix(a.Line, "host "+a.Host+" was lost"); lost && !reported { // for a broken link or a long pause
+			if why, lost := strings.CutPrefix(a.Line, "host "+a.Host+" was lost"); lost && !reported { // for a broken link or a long silence
 				_, why, _ = strings.Cut(why, ": ")
 				host(control.EventHostLost, a.Host, why)
 			}
-			if strings.Contains(a.Line, awaitedNote) {
+			if strings.Contains(a.Line, awaitedNote) || strings.Contains(a.Line, waitingNote) {
 				add(control.EventSlow, func(e *control.Event) { e.Rank, e.Host, e.Detail = a.Rank, a.Host, a.Line })
 			}
 			if name, drained := strings.CutSuffix(a.Line, drainedNote); drained {

@@ -24,7 +24,11 @@ func (j *Job) nextTimer() time.Time {
 	earlier(j.blameAt)
 	earlier(j.follower.until)
 	earlier(j.lateExitAt())
-	j.pauseDeadlines(earlier)
+	for site := range j.hostRecords {
+		if s := j.silenceOf(site); s != nil {
+			earlier(s.deadline)
+		}
+	}
 	if j.phase == training {
 		earlier(j.starveAt())
 		earlier(j.fenced)

@@ -45,7 +45,7 @@ func (m *Membership) verifyDeath(ctx context.Context, s Sighting) {
 	tick := time.NewTicker(doubtEvery)
 	defer tick.Stop()
 	for n := 1; m.observer.doubted(s); n++ {
-		if !m.responds(ctx, s) && !m.awaitPaused(ctx, s) {
+		if !m.responds(ctx, s) && !m.awaitPaused(ctx, s) && !m.awaitUnreachable(ctx, s) {
 			if ctx.Err() == nil { // otherwise this host is shutting down
 				m.observer.confirmDeath(s)
 			}

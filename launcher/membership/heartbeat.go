@@ -11,7 +11,7 @@ import (
 // Gossip takes a second or more to detect a dead host, because members probe each other in turn and then probe
 // indirectly. A host that makes decisions for a job therefore also pings every member continuously:
 //
-//	three missed pings ──► TCP probe ──► no response: dead, after 0.5 to 0.7 s
+//	three missed pings ──► TCP probe ──► no response: silent, after 0.5 to 0.7 s
 //	                                └──► response: the host is slow; leave the decision to gossip
 
 const (
@@ -61,9 +61,10 @@ func (m *Membership) checkMember(ctx context.Context, s Sighting, missed int) in
 	if missed < maxMissedPings {
 		return missed
 	}
-	if probeTCP(ctx, s.Addr) == present || ctx.Err() != nil {
+	found := probeTCP(ctx, s.Addr)
+	if found == present || ctx.Err() != nil {
 		return 0
 	}
-	m.observer.miss(s)
+	m.observer.miss(s, found)
 	return missed
 }

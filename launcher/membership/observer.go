@@ -27,7 +27,7 @@ type observer struct {
 	meta     []byte                   // this host's metadata
 	trips    map[string]time.Duration // round-trip times, by host
 	alive    map[string]Sighting      // by host, including this one
-	missed   map[string]bool          // hosts in alive that were reported dead because they don't respond to this host
+	missed   map[string]presence      // hosts in alive that were reported dead because they don't respond to this host
 	news     map[string]Sighting      // not yet delivered
 	order    []string                 // delivery order of news
 	suspects map[string]Sighting      // hosts reported dead, pending verification
@@ -40,7 +40,7 @@ type observer struct {
 func newObserver(self string) *observer {
 	return &observer{
 		self: self, out: make(chan Sighting), wake: make(chan struct{}, 1), doubtful: make(chan struct{}, 1), conflict: make(chan error, 1),
-		suspects: make(map[string]Sighting), alive: make(map[string]Sighting), missed: make(map[string]bool),
+		suspects: make(map[string]Sighting), alive: make(map[string]Sighting), missed: make(map[string]presence),
 		news: make(map[string]Sighting), trips: make(map[string]time.Duration),
 	}
 }
@@ -160,12 +160,12 @@ func (o *observer) near() (all []Sighting) {
 
 // miss reports a host as dead because it doesn't respond to this host's probes, although gossip still considers it
 // alive.
-func (o *observer) miss(s Sighting) {
+func (o *observer) miss(s Sighting, found presence) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if now, there := o.alive[s.Host]; there && now.Since.Equal(s.Since) && !o.missed[s.Host] {
-		o.missed[s.Host] = true
-		o.enqueue(Sighting{Host: s.Host, Addr: s.Addr, State: rendezvous.Dead, Since: time.Now()})
+	if now, there := o.alive[s.Host]; there && now.Since.Equal(s.Since) && o.missed[s.Host] != found {
+		o.missed[s.Host] = found
+		o.enqueue(Sighting{Host: s.Host, Addr: s.Addr, State: rendezvous.Dead, Since: time.Now(), Silent: found == absent})
 	}
 }
 
@@ -174,7 +174,7 @@ func (o *observer) miss(s Sighting) {
 func (o *observer) revive(s Sighting) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if now, there := o.alive[s.Host]; there && o.missed[s.Host] {
+	if now, there := o.alive[s.Host]; there && o.missed[s.Host] != present {
 		delete(o.missed, s.Host)
 		o.enqueue(now)
 	}

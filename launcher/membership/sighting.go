@@ -16,6 +16,9 @@ type Sighting struct {
 	State      rendezvous.State // Registered, Dead or Leaving; with Config.Pauses also Suspect
 	Since      time.Time
 	Meta       []byte // the host's metadata, while it is Registered
+	// Silent means that a Dead host may only be disconnected: there is no evidence, such as a refused connection. It
+	// is reliable only with Config.Pauses.
+	Silent bool
 }
 
 // Config configures a host's participation in a gossip group.
@@ -36,7 +39,7 @@ type Config struct {
 	Decides bool
 	// Pauses makes this host report an unresponsive host as Suspect instead of Dead, as long as that host's kernel
 	// still accepts connections to its process. The host becomes Registered when it responds again, or Dead when
-	// its kernel stops responding.
+	// its kernel stops responding. A Dead host that is only Silent is probed until it responds or refuses.
 	Pauses bool
 }
 

@@ -18,9 +18,9 @@ import (
 type presence uint8
 
 const (
-	absent  presence = iota // no response: the host is down or unreachable
+	present presence = iota // the process exists, or this host was too delayed to tell
+	absent                  // no response: the host is down or unreachable
 	ended                   // connection refused: the process has exited
-	present                 // the process exists, or this host was too delayed to tell
 )
 
 const (

@@ -84,6 +84,7 @@ type lifetime struct {
 func Open(c Config) (*Group, error) {
 	inner, err := tcp.Listen(tcp.Config{
 		Listen: net.JoinHostPort(c.Bind, "0"), Job: "group", Secret: c.Secret, Version: protocol, Encrypt: c.Encrypt, CRC32C: kernels.CRC32C,
+		Silence: min(max(c.Patience, time.Minute), time.Hour), // a group can't reconnect, so it waits out an outage
 	})
 	if err != nil {
 		return nil, err

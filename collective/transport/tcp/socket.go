@@ -5,12 +5,16 @@ import (
 	"time"
 )
 
+// maxProbes is the number of keepalive probes within a long Config.Silence. With only a few, a much shorter outage
+// could swallow all of them.
+const maxProbes = 24
+
 // tune sets the socket options of a connection. Only control connections, which are always being read, get a
 // timeout for unacknowledged data. Linux also applies that timeout to a full receive window, so on a lane it would
 // mistake a slow receiver for a lost one.
 func tune(c *net.TCPConn, control bool, silence time.Duration) error {
-	second := max(silence/3, time.Second)
-	err := c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: second, Interval: second, Count: 3})
+	every := max(silence/maxProbes, time.Second)
+	err := c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: every, Interval: every, Count: max(int(silence/every), 3)})
 	switch {
 	case err != nil:
 	case control:

@@ -11,9 +11,11 @@ import (
 const (
 	// Short is the limit for a connection that can be opened again at no cost.
 	Short = 4 * time.Second
-	// Long is the limit for a connection whose end kills ranks. It exceeds the time for which a job waits for a
-	// silent host, so that the job decides. Linux allows at most 127 probes.
-	Long = 2 * time.Minute
+	// Long is the limit for a connection whose end kills ranks. It exceeds the longest time for which a job may wait
+	// for a silent host, so that the job decides.
+	Long = 2 * time.Hour
+	// maxProbes is the most that Linux accepts. There, the limit on retransmission overrides the number of probes.
+	maxProbes = 127
 )
 
 // Set makes c fail once the peer's host has been silent for limit. It probes every second whatever the limit, so a
@@ -27,7 +29,7 @@ func Set(c net.Conn, limit time.Duration) {
 	if !ok {
 		return
 	}
-	probes := max(1, int(limit/time.Second)-1)
+	probes := min(max(1, int(limit/time.Second)-1), maxProbes)
 	_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: probes})
 	limitRetransmission(tcp, limit)
 }

@@ -91,6 +91,7 @@ var suites = []suite{
 		steps: []step{
 			{"faults", "scripts/e2e/clusters", 20 * time.Minute, testHosts},
 			{"slurm", "scripts/e2e/slurm", 20 * time.Minute, slices.Concat(testHosts, slurm, mpi)},
+			{"outages", "scripts/e2e/outages", 20 * time.Minute, slices.Concat(testHosts, slurm)},
 			{"lease", "scripts/e2e/lease --short", 10 * time.Minute, testHosts},
 			{"operate", "scripts/e2e/operate", 10 * time.Minute, testHosts},
 			{"platforms", "scripts/e2e/platforms --short", 10 * time.Minute, testHosts},

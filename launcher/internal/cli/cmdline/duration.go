@@ -46,14 +46,19 @@ const longestWait = "168h"
 
 // WaitVar defines the flag --wait, whose optional value is a positive timeout.
 func WaitVar(f *pflag.FlagSet, d *time.Duration, usage string) {
-	f.Var(waitValue{d}, "wait", usage)
+	f.Var(waitValue{positiveDuration{duration{d}}}, "wait", usage)
 	f.Lookup("wait").NoOptDefVal = longestWait
 }
 
-// waitValue is the optional value of --wait.
-type waitValue struct{ d *time.Duration }
+// PositiveDurationVar defines a duration flag that refuses 0.
+func PositiveDurationVar(f *pflag.FlagSet, d *time.Duration, name string, standard time.Duration, usage string) {
+	*d = standard
+	f.Var(positiveDuration{duration{d}}, name, usage)
+}
 
-func (p waitValue) Set(text string) error {
+type positiveDuration struct{ duration }
+
+func (p positiveDuration) Set(text string) error {
 	d := time.Duration(0)
 	if err := (duration{&d}).Set(text); err != nil || d <= 0 {
 		return errDuration
@@ -62,7 +67,8 @@ func (p waitValue) Set(text string) error {
 	return nil
 }
 
-func (p waitValue) String() string { return duration(p).String() }
+// waitValue is the optional value of --wait.
+type waitValue struct{ positiveDuration }
 
 // Type returns "bool" so that the help shows the flag without a value.
 func (waitValue) Type() string { return "bool" }

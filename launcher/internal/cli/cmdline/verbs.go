@@ -72,7 +72,7 @@ func CheckProgram(cmd *cobra.Command, before, args []string) error {
 		return words.Refuse("--resume %s: the value is the run to resume and must follow =; use --resume or --resume=RUN", word)
 	}
 	if len(before) > 0 && len(args) > 1 && strings.TrimLeft(before[len(before)-1], "-") == "wait" &&
-		(waitValue{new(time.Duration)}).Set(word) == nil {
+		(positiveDuration{duration{new(time.Duration)}}).Set(word) == nil {
 		return words.Refuse("--wait %s: the value must follow =; use --wait=%[1]s", word)
 	}
 	if strings.ContainsRune(word, os.PathSeparator) || strings.HasSuffix(word, ".go") {

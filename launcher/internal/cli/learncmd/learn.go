@@ -32,7 +32,7 @@ var (
 	shownLearnFlags  = []string{"np", "host", "checkpoint", "resume", "metrics", "quiet"}
 	hiddenLearnFlags = []string{
 		"hostfile", "discovery-script", "join", "key", "on", "wait", "spread", "ssh", "nic", "bind", "env", "oversubscribe",
-		"min-np", "max-np", "elastic-timeout", "spares", "restarts", "spot", "stall", "evict-slow", "start-timeout", "grace",
+		"min-np", "max-np", "elastic-timeout", "spares", "restarts", "spot", "stall", "host-timeout", "evict-slow", "start-timeout", "grace",
 		"checkpoint-every", "checkpoint-keep", "checkpoint-keep-for", "transport", "encrypt", "verdict", "flight",
 		"listen", "token-file", "notify", "tensorboard", "no-mlflow", "log-format", "log-level", "max-steps", "threads",
 	}

@@ -39,7 +39,8 @@ func addJobFlags(env *cli.Env, root *cobra.Command) {
 	f.StringVar(&o.Flight, "flight", "", "on failure, write each rank's flight record (its last operations) to `DIR`")
 	f.BoolVar(&o.Gang, "gang", false, "PROGRAM doesn't use the worker API (worker.Run)")
 	f.BoolVarP(&o.Quiet, "quiet", "q", false, "print only the reason for a failure")
-	cmdline.DurationVar(f, &o.Stall, "stall", launcher.DefaultStall, "replace a rank or host that is unresponsive for `TIME`; 0: never")
+	cmdline.DurationVar(f, &o.Stall, "stall", launcher.DefaultStall, "replace a rank that has been stopped for `TIME`; 0: never")
+	cmdline.PositiveDurationVar(f, &o.HostTimeout, "host-timeout", control.DefaultHostTimeout, "`TIME` to wait for a host or rank that is silent, but not known to be dead")
 	f.Float64Var(&o.EvictSlow, "evict-slow", 0, "replace a straggler that computes `FACTOR` times as long as other ranks; 0: never")
 	cmdline.DurationVar(f, &o.StartTimeout, "start-timeout", launcher.DefaultStartTimeout, "`TIME` allowed for a rank to start and call worker.Run")
 	cmdline.DurationVar(f, &o.Grace, "grace", launcher.DefaultGrace, "`TIME` allowed for ranks to exit before they are killed")
@@ -69,7 +70,7 @@ func addJobFlags(env *cli.Env, root *cobra.Command) {
 		"discovery-script", "nic", "spread", "checkpoint-keep", "checkpoint-keep-for", "deterministic", "start-timeout",
 		"stall", "evict-slow", "min-np", "max-np", "elastic-timeout", "spares", "grace", "bind", "transport", "on-nan",
 		"verify-every", "flight", "profile", "device", "threads", "scale-batch", "max-steps", "algorithm", "log-format", "log-level",
-		"backend",
+		"backend", "host-timeout",
 	} {
 		_ = f.MarkHidden(rare) // the flags exist
 	}

@@ -28,7 +28,7 @@ func Commands(env *cli.Env) []*cobra.Command {
 // trialJobFlags are the job flags that a sweep passes to each trial.
 var trialJobFlags = []string{
 	"host", "hostfile", "join", "key", "on", "ssh", "nic", "bind", "env", "file", "device", "transport", "encrypt", "deterministic",
-	"restarts", "checkpoint-every", "on-nan", "verify-every", "stall", "start-timeout", "grace", "tensorboard", "histograms", "no-mlflow",
+	"restarts", "checkpoint-every", "on-nan", "verify-every", "stall", "host-timeout", "start-timeout", "grace", "tensorboard", "histograms", "no-mlflow",
 	"max-steps", "algorithm", "threads",
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/rendezvous"
@@ -23,10 +24,10 @@ func TestAPausedBrokerIsToldFromOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	others := startTestBroker(t).addr + "," + dead.Addr().String()
-	if anyPaused(t.Context(), others) {
+	if probeBrokers(t.Context(), others) != brokerExited {
 		t.Error("a broker that runs, or one that has ended, is taken for paused")
 	}
-	if !anyPaused(t.Context(), others+","+paused.Addr().String()) {
+	if probeBrokers(t.Context(), others+","+paused.Addr().String()) != brokerPaused {
 		t.Error("a paused broker is not found")
 	}
 }
@@ -53,4 +54,43 @@ func TestARankThatWasReplacedDoesNotTrainAfterAPause(t *testing.T) {
 		}
 		cancel()
 	}
+}
+
+func TestClientWaitsLongerForSilenceThanForDeath(t *testing.T) {
+	for state, want := range map[brokerState]time.Duration{
+		brokerExited:      goneAfter,
+		brokerUnreachable: DefaultHostTimeout + goneAfter,
+		brokerPaused:      maxPause + goneAfter,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := &Client{env: Env{HostTimeout: DefaultHostTimeout}}
+			c.link.init()
+			c.link.down(nil)
+			message, cancel := c.withAckTimeout(t.Context())
+			defer cancel()
+			began := time.Now()
+			c.tolerateSilence(func(context.Context, string) brokerState { return state })
+			if took := time.Since(began); took != want || message.Err() != nil {
+				t.Errorf("state %d: gave up after %v, want %v; a pending message: %v", state, took, want, message.Err())
+			}
+		})
+	}
+}
+
+func TestRankWaitsInsteadOfDroppingReports(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := new(Client)
+		c.link.init()
+		c.reports = newReporter(c.link.life, nil) // nothing is delivered
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		steps := 0
+		for ; steps <= maxReports && ctx.Err() == nil; steps++ {
+			c.reports.add(Report{Step: steps})
+			c.AwaitLease(ctx, 1)
+		}
+		if steps > maxReports || steps < maxReports/2 {
+			t.Errorf("%d steps ran, and the queue holds %d reports", steps, maxReports)
+		}
+	})
 }

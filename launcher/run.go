@@ -17,6 +17,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"time"
 
@@ -356,11 +357,9 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 			Version: l.Version, NICs: l.NICs, Spot: l.Spot,
 		})
 	}()
-	asked := make(chan struct{})
-	go func() {
-		defer close(asked)
-		stops.askSlurm(recruiting)
-	}()
+	var asking sync.WaitGroup
+	asking.Go(func() { stops.askSlurm(recruiting) })
+	asking.Go(func() { l.slurm.watchNodes(recruiting, e) })
 	relayed := make(chan struct{})
 	go func() {
 		defer close(relayed)
@@ -393,7 +392,7 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	<-relayed
 	stopRecruiting()
 	<-recruited
-	<-asked
+	asking.Wait()
 	v = l.bringBack(others, j.FirstHost(), v, signals)
 	others.close() // before agent.Close, which kills all child processes, including ssh and srun
 	ending, ended := untilSignal(signals)

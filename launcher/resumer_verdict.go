@@ -73,6 +73,7 @@ func (r *Resumer) publish(record jobstore.Record, v job.Verdict) {
 	stored, _, err := r.stored(record.ID)
 	spec := stored.Spec
 	if err == nil {
+		spec.Options.maskSecrets() // an older gorun may have stored the job
 		v.Resume = spec.Options.resumeAfter(v)
 		// Keep an existing file if the coordinator wrote it, or if it belongs to a later job.
 		if was, ok := readVerdict(spec.Options.Verdict); spec.Options.Verdict != "" && (!ok || was.Job != v.Job && was.Started < v.Started) {

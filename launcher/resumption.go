@@ -46,6 +46,7 @@ func (r *Resumer) resume(ctx context.Context, a jobstore.Assessment, since time.
 		return err
 	}
 	spec := stored.Spec
+	spec.Options.maskSecrets() // an older gorun may have stored the job
 	l := &launch{
 		Options: spec.Options, job: a.Job, host: spec.Options.Host, began: a.Started, bin: build.Binary{Source: spec.Source},
 		resumed: &resumption{a, spec, stored.Task, files},

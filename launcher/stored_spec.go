@@ -53,7 +53,6 @@ func openSpec(sealed, key []byte) (s storedSpec, err error) {
 		return s, fmt.Errorf("its stored options are damaged: %w", err)
 	}
 	err = json.Unmarshal(text, &s)
-	s.Spec.Options.maskSecrets() // an older gorun may have stored the job
 	return s, err
 }
 

@@ -134,6 +134,8 @@ func (p *process) current(gen uint64) func(ctx context.Context) error {
 			fresh = time.Since(asked) < staleAfter
 		}
 		switch {
+		case errors.Is(err, control.ErrLost): // the ranks save again, as orphans
+			return fmt.Errorf("%w: %w", err, checkpoint.ErrFenced)
 		case err != nil:
 			return err
 		case now.ID == gen, now.ID == gen+1 && (now.Planned || now.Done):

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
@@ -371,4 +372,32 @@ func TestCheckpointsAndValidationsAtEveryStep(t *testing.T) {
 	if err := errors.Join(errs...); err != nil || newestOf(t, dir).Meta.Step != 20 {
 		t.Errorf("%v; want a checkpoint of step 20", err)
 	}
+}
+
+// silentJob reports its generation, or an error, only after a delay.
+type silentJob struct {
+	seat.Job
+	delay time.Duration
+	err   error
+}
+
+func (j *silentJob) Current(ctx context.Context) (rendezvous.Generation, error) {
+	select {
+	case <-time.After(j.delay):
+		j.delay = 0
+		return rendezvous.Generation{ID: 1}, j.err
+	case <-ctx.Done():
+		return rendezvous.Generation{}, context.Cause(ctx)
+	}
+}
+
+func TestPublishingWaitsThroughOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for answer, want := range map[error]error{nil: nil, control.ErrLost: checkpoint.ErrFenced} {
+			p := &process{patience: time.Minute, job: &silentJob{delay: time.Minute, err: answer}}
+			if err := p.current(1)(t.Context()); !errors.Is(err, want) {
+				t.Errorf("the launcher's answer is %v: got %v, want %v", answer, err, want)
+			}
+		}
+	})
 }

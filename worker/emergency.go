@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"os"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -79,44 +77,19 @@ func (p *process) postpone(st *State, err error) bool {
 	switch {
 	case !e.possible || p.fixed || !st.ready || st.torn || st.incomplete != "" || st.step == 0 || int64(p.phases.steps()+st.step) == e.covered.Load():
 		return false
-	case device.Gone(err), errors.As(err, new(diverged)):
-		return false
-	case errors.As(err, new(*NonFiniteError)) && !st.finite():
+	case !st.trustedAfter(err):
 		return false
 	}
 	e.failure, e.since = err, time.Now()
 	return true
 }
 
-// panicked is a program panic that was deferred until after an emergency checkpoint.
-type panicked struct {
-	value any
-	stack []byte
-}
-
-func (panicked) Error() string { return errPanicked.Error() }
-func (panicked) Unwrap() error { return errPanicked }
-
-// call calls the training function. If it panics between steps, when the state is consistent, call returns a
-// *panicked so that the state can be saved first.
-func (s *Session) call(train func(context.Context, *Session) error) (err error) {
-	defer func() {
-		if !s.p.emergency.possible || s.inTrain || s.applying || s.err != nil {
-			return
-		}
-		if value := recover(); value != nil {
-			err = &panicked{value, debug.Stack()}
-		}
-	}()
-	return train(s.ctx, s)
-}
-
-// repanic resumes the panic that err wraps, if any.
-func repanic(err error) {
-	if p, ok := errors.AsType[*panicked](err); ok {
-		fmt.Fprintf(os.Stderr, "the panic below was deferred to save a checkpoint; it occurred here:\n%s\n", p.stack)
-		panic(p.value)
+// trustedAfter reports whether the state may be saved after a session has ended with err.
+func (st *State) trustedAfter(err error) bool {
+	if errors.As(err, new(*NonFiniteError)) && !st.finite() {
+		return false
 	}
+	return !device.Gone(err) && !errors.As(err, new(diverged))
 }
 
 // finite reports whether the tensors that this rank has in memory are free of NaN and infinity.

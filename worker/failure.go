@@ -177,7 +177,7 @@ var errPanicked = errors.New("panicked")
 
 // recordFailure writes a flight record with the last operations of a session that failed with err.
 func (s *Session) recordFailure(err error) {
-	if errors.Is(err, errPanicked) {
+	if errors.Is(err, errPanicked) || isPanic(err) {
 		s.writeFlightNow(err.Error()) // synchronously, because the process is about to exit
 		return
 	}

@@ -410,9 +410,7 @@ func (s *Session) meta(epoch int) checkpoint.Meta {
 		Job: s.p.name, Run: s.p.mark, Lineage: s.st.lineage, Generation: s.p.gen.Load(), Ranks: s.size,
 		Step: s.jobStep(), Epoch: s.p.phases.epochs() + epoch, Extra: map[string]string{}, Divided: s.st.sharded(),
 	}
-	if s.st.Notes != nil {
-		maps.Copy(m.Extra, s.st.Notes())
-	}
+	maps.Copy(m.Extra, s.notes())
 	if s.p.saves.Arguments != "" {
 		m.Extra[argumentsNote] = s.p.saves.Arguments
 	}

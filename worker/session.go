@@ -59,7 +59,6 @@ type Session struct {
 	sampler    *Sampler        // of the last loop over Steps that has begun; nil before the first
 	series     int             // series number of that loop
 	results    []float64       // of Evaluate and Mean outside of loops, for a replay of this phase
-	inTrain    bool            // stays true if Train panics
 	inLoop     bool
 	skipped    []string // paths that Save skipped since the last loop began, because past was set
 	replay     *phase   // the finished phase that the program is repeating; nil in any other session

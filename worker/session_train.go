@@ -20,13 +20,6 @@ import (
 // generation. With gorun's --on-nan skip, a non-finite step is counted but changes nothing, and the loss may be
 // NaN.
 func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
-	s.inTrain = true
-	loss, err = s.train(step, read)
-	s.inTrain = false
-	return loss, err
-}
-
-func (s *Session) train(step Step, read []Row) (loss float64, err error) {
 	if s.err != nil {
 		return 0, s.err
 	}

@@ -97,6 +97,7 @@ type State struct {
 	source    int  // the rank with the newest state when the generation began
 	inherited bool // the source rank was ready
 	torn      bool // partly overwritten, so unusable even as initial values
+	updating  bool // the optimizer is running; stays true if it panics
 
 	// The tensors. The store owns them, and the lists are views of this rank's part of the model.
 	store        *shardstore.Store // nil without a Model

@@ -44,12 +44,14 @@ func (x *stepper) apply(skipped bool) (loss float64, err error) {
 		}
 		u.Rate = st.rate(len(x.mesh.Replicas))
 	}
+	st.updating = true
 	if st.host != nil {
 		err = st.host.Update(func() error { return st.updateShared(u) }, st.averageShare(st.step+1))
 	}
 	if err == nil {
 		err = st.updateShards(u)
 	}
+	st.updating = false
 	if err != nil {
 		return 0, err
 	}

@@ -2,9 +2,13 @@ package program
 
 import (
 	"fmt"
+	"path"
+	"reflect"
+	"strings"
 	"time"
 	"unsafe"
 
+	"github.com/gorun-ml/gorun/internal/sys/panics"
 	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/worker/op"
 )
@@ -122,6 +126,9 @@ func (s *step) run(from, to int, d op.Draw, ready func(hook int)) (err error) {
 			return
 		}
 		if cause := recover(); cause != nil {
+			if isCustom(current.Op) {
+				cause = panics.New(cause)
+			}
 			err = failed(s.program.describe(current), cause)
 		}
 	}()
@@ -170,6 +177,16 @@ func failed(what string, cause any) error {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	return fmt.Errorf("%s: %v", what, cause)
+}
+
+// isCustom reports whether an operator is the program's own, so that its author needs the stack of a panic. gorun's
+// operators panic only to reject an input.
+func isCustom(operator any) bool {
+	t := reflect.TypeOf(operator)
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	return !strings.HasPrefix(t.PkgPath(), path.Dir(reflect.TypeFor[step]().PkgPath()))
 }
 
 // Read returns v's memory.

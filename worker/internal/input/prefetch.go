@@ -1,11 +1,14 @@
 package input
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/sys/panics"
 )
 
 // DefaultReaders is the number of goroutines that read samples, unless a Source says otherwise.
@@ -158,8 +161,13 @@ func (a *Prefetch) deal() {
 	p := a.batch(t)
 	a.assigning = true
 	a.mu.Unlock()
-	step := a.shares.deal(p.samples[:0], t, a.rank, a.size)
+	var step Share
+	err := panics.Catch(func() error { // the data set may choose the order
+		step = a.shares.deal(p.samples[:0], t, a.rank, a.size)
+		return nil
+	})
 	a.mu.Lock()
+	a.ended = cmp.Or(a.ended, err)
 	a.assigning = false
 	p.step, p.samples, p.taken, p.read, p.err = step, step.Samples, 0, 0, nil
 	a.assigned++
@@ -174,7 +182,8 @@ func (a *Prefetch) fill(p *Batch, lo, hi int, cells [][]float32) (failed int, er
 		for k, w := range a.widths {
 			cells[k] = p.inputs[k][i*w : (i+1)*w : (i+1)*w]
 		}
-		if err := a.read(p.step.Epoch, p.samples[i], cells...); err != nil {
+		read := func() error { return a.read(p.step.Epoch, p.samples[i], cells...) }
+		if err := panics.Catch(read); err != nil {
 			return i, fmt.Errorf("sample %d: %w", p.samples[i], err)
 		}
 		if err := a.check(p.samples[i], cells); err != nil {

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -52,6 +54,15 @@ func (s *Session) saveLast(epoch int) error {
 	defer e.writing.Store(false)
 	defer s.showProgress()()
 	err := s.writeLast(epoch)
+	if failed, ok := errors.AsType[unsaved](err); ok {
+		deleted, lost := s.broadcastBool(failed.rank, errors.Is(err, fs.ErrNotExist))
+		if lost != nil {
+			return lost
+		}
+		if deleted { // the directory may have been deleted during the write
+			err = s.writeLast(epoch)
+		}
+	}
 	switch {
 	case errors.As(err, new(unsaved)):
 		path, lost := s.saveFallback()
@@ -157,7 +168,7 @@ func (s *Session) writeLast(epoch int) error {
 	}
 	v.meta = s.meta(epoch)
 	if !under {
-		if done, err := s.broadcastBool(0, s.p.isSaved(v.meta)); done || err != nil {
+		if done, err := s.broadcastBool(0, s.p.isSaved(v.meta) && !isDeleted(s.p.saved.Load().Path)); done || err != nil {
 			s.amend(err)
 			return err
 		}
@@ -207,6 +218,12 @@ func (s *Session) writeLast(epoch int) error {
 		}
 	}
 	return nil
+}
+
+// isDeleted reports whether the checkpoint that was published at path was in a directory, and no longer exists.
+func isDeleted(path string) bool {
+	_, err := os.Stat(path)
+	return filepath.IsAbs(path) && errors.Is(err, fs.ErrNotExist)
 }
 
 // amend is called if the last step already has a checkpoint. It updates that checkpoint's manifest to record that

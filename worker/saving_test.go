@@ -401,3 +401,36 @@ func TestPublishingWaitsThroughOutage(t *testing.T) {
 		}
 	})
 }
+
+// The checkpoint of step 20, the last, is written in the background, and published when the loop ends.
+func TestDeletedCheckpointDirectoryIsCreatedAgain(t *testing.T) {
+	for when, deleteAt := range map[string]int{"between checkpoints": 8, "before the last is published": 20, "after the loop": 21} {
+		t.Run(when, func(t *testing.T) {
+			dir, data := filepath.Join(t.TempDir(), "ck"), newWaves(200, 5)
+			errs, _ := RunCluster(t, 2, control.Checkpointing{Dir: dir, Every: 5, Keep: 2}, func(r *Rank) error {
+				return r.Run(regress(r.Slot), func(_ context.Context, s *Session) error {
+					reached := func(step int) error {
+						idle(r)
+						if err := s.comm.Barrier(); err != nil || step != deleteAt || s.Rank() != 0 {
+							return err
+						}
+						return os.RemoveAll(dir)
+					}
+					for step := range s.Steps(Sampler{Samples: 200, Batch: 20, Epochs: 2, Seed: 8}) {
+						_, err := s.Train(step, data.row)
+						if err = errors.Join(err, reached(step.Number+1)); err != nil {
+							return err
+						}
+					}
+					return reached(21)
+				})
+			}, nil)
+			if err := errors.Join(errs...); err != nil {
+				t.Fatal(err)
+			}
+			if step := newestOf(t, dir).Meta.Step; step != 20 {
+				t.Errorf("the newest checkpoint is of step %d, want 20", step)
+			}
+		})
+	}
+}

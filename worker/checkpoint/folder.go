@@ -87,18 +87,19 @@ func (f *folder) publish(ctx context.Context, name, _ string, b blob, may func(c
 	return f.place(ctx, name, b, may)
 }
 
-// enter creates the checkpoint directory before the first write, and takes the shared lock on it that marks a live
-// writer.
+// enter creates the checkpoint directory if it is missing, as after someone has deleted it during the job, and takes
+// the shared lock on it that marks a live writer.
 func (f *folder) enter() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.unlock != nil {
-		return nil
-	}
 	if err := f.ensureDir(f.dir); err != nil {
 		return err
 	}
-	f.unlock = lockShared(f.dir)
+	unlock := lockShared(f.dir) // the previous lock may be on a deleted directory
+	if f.unlock != nil {
+		f.unlock()
+	}
+	f.unlock = unlock
 	return nil
 }
 
@@ -268,5 +269,10 @@ func (b blob) write(w io.Writer) error {
 
 // errNotShared returns the error for a file that another rank has written but this rank can't see.
 func errNotShared(dir, name string) error {
-	return fmt.Errorf("%s, which another rank has written, is not visible to rank 0: is %s a directory that all hosts share?", name, dir)
+	return invisible{fmt.Errorf("%s, which another rank has written, is not visible to rank 0: is %s a directory that all hosts share?", name, dir)}
 }
+
+// invisible is an error that matches fs.ErrNotExist.
+type invisible struct{ error }
+
+func (invisible) Is(target error) bool { return target == fs.ErrNotExist }

@@ -102,7 +102,7 @@ func (l *launch) run(signals <-chan os.Signal) (job.Verdict, error) {
 	if err := l.checkViews(); err != nil {
 		return job.Verdict{}, err
 	}
-	l.Checkpoint.Arguments = l.recordedArguments()
+	l.identifyExperiment()
 	var err error
 	if l.dir, err = os.Getwd(); err != nil {
 		return job.Verdict{}, refuse("the working directory: %v", err)

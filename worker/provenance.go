@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -82,7 +81,7 @@ const argumentsNote = "arguments"
 
 // reportRun logs which run a resumed job continues, and whether that run's program arguments differed.
 func (s *Session) reportRun(meta checkpoint.Meta) {
-	run := fmt.Sprintf("run %s, last saved by job %s", cmp.Or(meta.Lineage, meta.Run, meta.Job), meta.Job)
+	run := fmt.Sprintf("run %s, last saved by job %s", runOf(meta), meta.Job)
 	switch changes, known := changedArguments(meta.Extra[argumentsNote], s.p.saves.Arguments); {
 	case !known:
 		s.Log("continuing %s", run)

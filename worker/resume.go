@@ -113,7 +113,9 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 		return err
 	}
 	s.st.lineage = s.p.mark
-	s.p.archive.Sweep(s.ctx) // no rank of this job is writing yet, but other jobs may be
+	if c.ArrayTask == "" { // other tasks may be writing their first checkpoints, on hosts whose locks are not visible
+		s.p.archive.Sweep(s.ctx) // no rank of this job is writing yet, but other jobs may be
+	}
 	if !c.Resume && s.gen.ID == 1 {
 		return nil
 	}
@@ -122,7 +124,9 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 		s.Log("warning: skipped a checkpoint: %v", why)
 	}
 	if errors.Is(err, checkpoint.ErrNone) && s.p.phases.at == 0 {
-		if s.gen.ID == 1 { // log it, so that the user notices a mistyped directory
+		if other, ok := errors.AsType[onlyOtherRuns](err); ok && s.gen.ID == 1 {
+			s.Log("warning: starting from the beginning, because %v", other)
+		} else if s.gen.ID == 1 { // log it, so that the user notices a mistyped directory
 			s.Log("no checkpoint in %s yet: starting from the beginning", c.Dir)
 		}
 		return nil

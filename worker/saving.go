@@ -87,14 +87,9 @@ func (p *process) newest(ctx context.Context, first bool, read latest) (checkpoi
 			return found, err
 		}
 	}
-	run := p.saves.Run
-	if run != "" {
-		var err error
-		if run, err = p.archive.Find(ctx, run); errors.Is(err, checkpoint.ErrNoRun) {
-			return checkpoint.Found{}, BadInput(fmt.Errorf("--resume: %w", err))
-		} else if err != nil {
-			return checkpoint.Found{}, err
-		}
+	run, err := p.runToResume(ctx)
+	if err != nil {
+		return checkpoint.Found{}, err
 	}
 	return read(ctx, run)
 }
@@ -411,9 +406,7 @@ func (s *Session) meta(epoch int) checkpoint.Meta {
 		Step: s.jobStep(), Epoch: s.p.phases.epochs() + epoch, Extra: map[string]string{}, Divided: s.st.sharded(),
 	}
 	maps.Copy(m.Extra, s.notes())
-	if s.p.saves.Arguments != "" {
-		m.Extra[argumentsNote] = s.p.saves.Arguments
-	}
+	noteExperiment(m.Extra, s.p.saves)
 	if s.p.emergency.orphaned.Load() {
 		m.Extra[manifestnote.Unconfirmed] = s.p.started.UTC().Format(time.RFC3339Nano)
 	}

@@ -1,13 +1,17 @@
 package checkpoint
 
 import (
+	"context"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/formats/manifestnote"
 )
 
 // testJob writes checkpoints as rank 0 of one job does.
@@ -206,5 +210,30 @@ func TestTornManifestOfAnotherRunIsReported(t *testing.T) {
 		if err != nil || f.Meta.Step != 200 || len(f.Skipped) != skipped || skipped > 0 && !strings.Contains(f.Skipped[0].Error(), stepName(400)) {
 			t.Errorf("run %q: step %d, skipped %v, %v; want step 200, and %d skipped", run, f.Meta.Step, f.Skipped, err, skipped)
 		}
+	}
+}
+
+func TestArrayTasksPublishOneStepAtOnce(t *testing.T) {
+	for where, a := range archives(t) {
+		t.Run(where, func(t *testing.T) {
+			var all, arrived sync.WaitGroup
+			arrived.Add(2)
+			for _, run := range []string{"aaaa", "bbbb"} {
+				j, arrive := startJob(t, a, run, false), sync.OnceFunc(arrived.Done)
+				all.Go(func() {
+					defer arrive()
+					err := j.saveAs(2, 10, map[string]string{manifestnote.ArrayTask: run}, func(context.Context) error {
+						arrive()
+						arrived.Wait()
+						return nil
+					})
+					if err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			all.Wait()
+			wantSteps(t, a, map[string][]int{"aaaa": {10}, "bbbb": {10}})
+		})
 	}
 }

@@ -54,6 +54,41 @@ func (a *Archive) List(ctx context.Context, verify bool) ([]Entry, error) {
 	return entries, nil
 }
 
+// Runs returns the metadata of each run's newest checkpoint, starting with the run that published most recently. It
+// reads only manifests. It ignores corrupt ones, unless there are no others.
+func (a *Archive) Runs(ctx context.Context) ([]Meta, error) {
+	found, _, err := a.candidates(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var all []manifest
+	var damaged error
+	for _, p := range a.published(ctx, found) {
+		switch {
+		case p.known():
+			all = append(all, p.manifest)
+		case p.err == nil, errors.Is(p.err, errMissing): // not published yet, or removed since the listing
+		case errors.Is(p.err, ErrDamaged):
+			damaged = fmt.Errorf("%s: %w", a.path(p.step), p.err)
+		default:
+			return nil, fmt.Errorf("%s: %w", a.path(p.step), p.err)
+		}
+	}
+	if len(all) == 0 {
+		return nil, damaged
+	}
+	slices.SortStableFunc(all, func(a, b manifest) int { return b.order().Compare(a.order()) })
+	var runs []Meta
+	seen := map[string]bool{}
+	for _, m := range all {
+		if !seen[m.lineage()] {
+			seen[m.lineage()] = true
+			runs = append(runs, m.meta())
+		}
+	}
+	return runs, nil
+}
+
 // exists reports whether a listed checkpoint still exists.
 func (a *Archive) exists(ctx context.Context, p published) bool {
 	found, _, err := a.candidates(ctx)

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io/fs"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/formats/manifestnote"
 )
 
 // A Sum is the size and checksum of a checkpoint file that a rank has written. It is all that the publishing rank
@@ -106,9 +108,12 @@ func (a *Archive) Publish(ctx context.Context, m Meta, sums []Sum, current func(
 	if err != nil {
 		return "", err
 	}
-	if out.unconfirmed() {
+	switch {
+	case out.unconfirmed():
 		err = a.publishUnconfirmed(ctx, out, b)
-	} else {
+	case out.ofArrayTask():
+		err = a.publishTwice(ctx, out, b, current)
+	default:
 		err = a.replaceManifest(ctx, out, b, current)
 	}
 	if err != nil {
@@ -122,6 +127,23 @@ func (a *Archive) Publish(ctx context.Context, m Meta, sums []Sum, current func(
 		a.store.claim(ctx, claim{holder: m.Run, writer: m.Run, step: m.Step, file: manifestName})
 	}
 	return a.path(m.Step), nil
+}
+
+func (m manifest) ofArrayTask() bool { return m.Extra[manifestnote.ArrayTask] != "" }
+
+// publishTwice stores m, whose encoding is b, under its run's name, and then as manifest.json. If several jobs
+// publish a step at the same moment, only one gets manifest.json, and it has not set the others aside.
+func (a *Archive) publishTwice(ctx context.Context, m manifest, b blob, current func(context.Context) error) error {
+	name := objectName(m.Step, asideName(m.lineage()))
+	_, was, err := a.store.stat(ctx, name)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := a.store.publish(ctx, name, was, b, current); err != nil {
+		return err
+	}
+	_ = a.replaceManifest(ctx, m, b, current) // the checkpoint is durable without it
+	return nil
 }
 
 // replaceManifest stores m, whose encoding is b, as the manifest.json of its step.
@@ -139,7 +161,7 @@ func (a *Archive) replaceManifest(ctx context.Context, m manifest, b blob, curre
 	if err := a.store.publish(ctx, name, was, b, current); err != nil {
 		return err
 	}
-	if was := objectName(m.Step, asideName(m.lineage())); a.has(ctx, was) {
+	if was := objectName(m.Step, asideName(m.lineage())); !m.ofArrayTask() && a.has(ctx, was) {
 		_ = a.store.remove(ctx, was) // on failure readers skip it
 	}
 	return nil

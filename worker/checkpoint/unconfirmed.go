@@ -69,7 +69,7 @@ func (a *Archive) publishUnconfirmed(ctx context.Context, m manifest, b blob) er
 	if err := a.store.put(ctx, aside, b); err != nil {
 		return err
 	}
-	if a.store.duplicate(ctx, aside, objectName(m.Step, manifestName), b) == nil { // otherwise it is valid where it is
+	if a.store.duplicate(ctx, aside, objectName(m.Step, manifestName), b) == nil && !m.ofArrayTask() { // both names are valid
 		_ = a.store.remove(ctx, aside) // on failure readers skip it
 	}
 	return nil

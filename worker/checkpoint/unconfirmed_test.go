@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
@@ -9,7 +10,7 @@ import (
 )
 
 // saveAs publishes a checkpoint of the given generation, with the given notes.
-func (j *testJob) saveAs(generation uint64, step int, notes map[string]string) error {
+func (j *testJob) saveAs(generation uint64, step int, notes map[string]string, current func(context.Context) error) error {
 	m := ranked(step, 1)
 	m.Run, m.Lineage, m.Generation, m.Extra = j.run, j.lineage, generation, notes
 	shard, err := Cut(sample(step), Own{}, 0, 1)
@@ -18,7 +19,7 @@ func (j *testJob) saveAs(generation uint64, step int, notes map[string]string) e
 	}
 	sums, err := j.a.put(j.t.Context(), Try{m.Run, generation, step}, shard, shard.live())
 	if err == nil {
-		_, err = j.a.Publish(j.t.Context(), m, sums, always)
+		_, err = j.a.Publish(j.t.Context(), m, sums, current)
 	}
 	return err
 }
@@ -52,12 +53,12 @@ func TestUnconfirmedCheckpointYields(t *testing.T) {
 						return
 					}
 					want = Try{c.rival, 3, step}
-					if err := rival.saveAs(3, step, nil); err != nil {
+					if err := rival.saveAs(3, step, nil, always); err != nil {
 						t.Fatal(err)
 					}
 				}
 				rivalSaves(c.before)
-				if err := orphan.saveAs(2, 30, unconfirmed); !errors.Is(err, c.err) {
+				if err := orphan.saveAs(2, 30, unconfirmed, always); !errors.Is(err, c.err) {
 					t.Fatalf("publishing: %v, want %v", err, c.err)
 				}
 				rivalSaves(c.after)

@@ -34,7 +34,7 @@ func (s *Selector) usePlatform(cmd *cobra.Command) error {
 	}
 	file := platform.HostFile(os.Environ())
 	if started := nodes.Count > 1 || file != "" || cmd.HasParent(); started && o.Checkpoint.Dir != "" && !cmd.Flags().Changed("resume") {
-		o.Checkpoint.Resume = true // platforms restart a job with the same command line
+		o.Checkpoint.Resume, o.Checkpoint.Implied = true, true // platforms restart a job with the same command line
 	}
 	switch {
 	case o.Program == "": // the caller rejects this, so don't wait for other nodes

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -24,6 +25,7 @@ func TestMain(m *testing.M) {
 	if !isRank {
 		os.Exit(m.Run())
 	}
+	launcher := os.Getppid()
 	job := Init()
 	defer job.Close()
 	weights := usual(job, G.Float64, adam(), func(_ *regression, b Batch) {
@@ -33,6 +35,11 @@ func TestMain(m *testing.M) {
 		switch {
 		case fault == "kill" && job.Rank() == 0 && os.Mkdir("killed", 0o700) == nil:
 			_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
+		case fault == "orphan":
+			if job.Rank() == 0 {
+				_ = syscall.Kill(launcher, syscall.SIGKILL)
+			}
+			select {}
 		case fault == "panic":
 			panic("out of paper")
 		}
@@ -80,6 +87,11 @@ func TestProcesses(t *testing.T) {
 
 	run("panic", "-np 3 --restarts 0 --checkpoint panicked", 1, "out of paper")
 	run("", "-np 3 --checkpoint panicked --resume", 0, "5 steps done")
+
+	if runtime.GOOS == "linux" { // elsewhere, the output of ranks ends with the launcher
+		run("orphan", "-np 3 --checkpoint orphaned", -1, "has lost the launcher: saved")
+		run("", "-np 3 --checkpoint orphaned --resume", 0, "5 steps done")
+	}
 
 	if got := run("", "-np 3 --checkpoint limited --max-steps 3", 0, "samples/s"); got != "" {
 		t.Errorf("the code after the loop ran at --max-steps, and printed %s", got)

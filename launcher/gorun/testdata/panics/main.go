@@ -9,11 +9,12 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/model"
 	"github.com/gorun-ml/gorun/worker/nn"
+	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/optimizer"
 )
 
 var (
-	place  = flag.String("in", "", "row, prefetch, notes or optimizer")
+	place  = flag.String("in", "", "row, prefetch, layer, notes or optimizer")
 	stages = flag.Int("stages", 1, "number of pipeline stages")
 	fsdp   = flag.Bool("fsdp", false, "shard the parameters")
 
@@ -34,6 +35,16 @@ func (s set) Row(i int, in ...[]float32) error {
 	fault(s.place)
 	in[0][0], in[1][0] = float32(i%7)/7, float32(i%7)
 	return nil
+}
+
+// identity is a custom layer and its operator.
+type identity struct{ op.Copy }
+
+func (l identity) Apply(b *nn.Builder, x nn.Value) nn.Value { return b.Op(l, x) }
+
+func (l identity) Run(c *op.Call) {
+	fault("layer")
+	l.Copy.Run(c)
 }
 
 type brokenOptimizer struct{ worker.Optimizer }
@@ -65,7 +76,7 @@ func train(_ context.Context, s *worker.Session) error {
 
 func main() {
 	worker.Main(func(ctx context.Context) error {
-		layers := nn.Sequential{nn.Linear{Out: 8}, nn.ReLU{}, nn.Linear{Out: 1}}
+		layers := nn.Sequential{nn.Linear{Out: 8}, nn.ReLU{}, identity{}, nn.Linear{Out: 1}}
 		m, err := model.Of(nn.Net{Input: nn.Shape{1}, Layer: layers, Loss: nn.SquaredError{}, Seed: 1})
 		if err != nil {
 			return err

@@ -113,9 +113,6 @@ func describeJob(env *cli.Env, cmd *cobra.Command, t *kube.Training) error {
 	}
 	o := env.Options
 	o.NP, o.Program = t.Ranks, t.Program
-	if o.Checkpoint.Dir != "" && !cmd.Flags().Changed("resume") { // restarted pods must resume
-		t.Flags = append(t.Flags, "--resume")
-	}
 	if t.GPUs > 0 && o.Device == "" {
 		t.Flags = append(t.Flags, "--device=cuda")
 	}

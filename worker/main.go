@@ -190,6 +190,7 @@ func Embed(stop <-chan struct{}, f func(ctx context.Context) error) (status int,
 		_, status = classify(err)
 		return status, err
 	}
+	go p.exitWithoutLauncher(func(error) {}) // ends with the connection to the launcher
 	p.joined.Go(func() {
 		select {
 		case <-stop:

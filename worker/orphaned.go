@@ -49,8 +49,9 @@ func (p *process) saveOrphaned(ctx context.Context, last rendezvous.Generation, 
 			break
 		}
 		live = p.fewerSurvivors(ctx, live, rank)
-		if p.hasCheckpoint(ctx, st.lineage, step) { // other ranks have saved without this one
-			return
+		if p.hasCheckpoint(ctx, st.lineage, step) { // it was published before the failure, or without this rank
+			p.emergency.covered.Store(int64(step))
+			break
 		}
 	}
 	switch saved := p.saved.Load(); {

@@ -34,6 +34,7 @@ var (
 	testHosts   = slices.Concat(namespaces, []prerequisite{program("ssh", "openssh-client"), program("/usr/sbin/sshd", "openssh-server")})
 	slurm       = []prerequisite{program("slurmctld", "slurm-wlm"), program("munged", "munge")}
 	mpi         = []prerequisite{program("mpirun.openmpi", "openmpi-bin"), program("mpiexec.hydra", "mpich")}
+	gridEngine  = []prerequisite{program("sge_qmaster", "gridengine-master"), program("sge_execd", "gridengine-exec"), program("qconf", "gridengine-client")}
 	loginShells = []prerequisite{program("fish", "fish"), program("tcsh", "tcsh"), program("bsd-csh", "csh"), program("zsh", "zsh")}
 	debianTorch = []prerequisite{pythonModule("torch", "python3-torch"), pythonModule("pytest", "python3-pytest")}
 	aptLists    = []prerequisite{{name: "Debian's package lists: run apt-get update", check: "apt-cache show prometheus || apt-get -q update"}}
@@ -87,11 +88,12 @@ var suites = []suite{
 	},
 	{
 		name: "clusters", purpose: "ssh, Slurm, agents and platforms on test hosts, with faults",
-		paths: slices.Concat(runtime, []string{"docs/guides/agents.md", "docs/guides/slurm.md"}),
+		paths: slices.Concat(runtime, []string{"docs/guides/agents.md", "docs/guides/clusters.md", "docs/guides/slurm.md"}),
 		steps: []step{
 			{"faults", "scripts/e2e/clusters", 20 * time.Minute, testHosts},
 			{"slurm", "scripts/e2e/slurm", 20 * time.Minute, slices.Concat(testHosts, slurm, mpi)},
 			{"outages", "scripts/e2e/outages", 20 * time.Minute, slices.Concat(testHosts, slurm)},
+			{"gridengine", "scripts/e2e/gridengine", 10 * time.Minute, slices.Concat(testHosts, gridEngine)},
 			{"lease", "scripts/e2e/lease --short", 10 * time.Minute, testHosts},
 			{"operate", "scripts/e2e/operate", 10 * time.Minute, testHosts},
 			{"platforms", "scripts/e2e/platforms --short", 10 * time.Minute, testHosts},

@@ -91,6 +91,9 @@ type JobAgent struct {
 // Run runs the agent until it is done, and returns the exit status.
 func (a JobAgent) Run() int {
 	l, rest, err := readConfig(a.In)
+	if node, _ := envlist.Lookup(a.Environ)("SLURMD_NODENAME"); l.Step && node != "" {
+		l.Host = node // the launcher knows Slurm's name, which may differ from the hostname
+	}
 	if err == nil && l.Version != a.Version {
 		err = &Refusal{
 			Status: control.StatusDisagree,

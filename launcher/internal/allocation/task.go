@@ -66,6 +66,6 @@ func (d Description) Confinement(s Sources, pid int) (c Confinement) {
 			step = max(step, h.Slots*s.count("SLURM_GPUS_PER_TASK"))
 		}
 	}
-	c.HiddenGPUs, c.SharedNode = own < step && own > 0, step < d.GPUs[d.Self]
+	c.HiddenGPUs, c.SharedNode = own < step, step < d.GPUs[d.Self]
 	return c
 }

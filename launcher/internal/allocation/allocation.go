@@ -26,6 +26,8 @@ type Description struct {
 	Warnings []syscall.Signal
 	// Identity names the variables that identify the job. A login over ssh lacks them.
 	Identity []string
+	// Devices says which GPUs such a login may use, by host: their IDs, or the path of a file on that host.
+	Devices map[string]string
 
 	gpusPerNode bool // whether a Slurm step gets all of a node's GPUs without asking
 }
@@ -67,7 +69,7 @@ func Read(s Sources) (d Description, err error) {
 		err = d.readSlurm(s)
 	case "PBS":
 		d.Identity = []string{"PBS_JOBID", "PBS_JOBNAME", "PBS_O_WORKDIR", "PBS_ARRAY_INDEX", "PBS_ARRAYID"}
-		d.Cores[d.Hosts[0].Name] = s.count("NCPUS") // PBS describes only the first chunk
+		d.readPBS(s)
 	case "LSF":
 		d.Identity = []string{"LSB_JOBID", "LSB_JOBNAME", "LSB_JOBINDEX"}
 		d.Warnings = []syscall.Signal{syscall.SIGUSR2} // at the run limit

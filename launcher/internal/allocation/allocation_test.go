@@ -57,7 +57,7 @@ func TestHostsFor(t *testing.T) {
 		{"a step", step, 0, "[n2:2]"},
 		{"a script submitted from a step", step + "SLURM_TASK_PID=50", 0, "[n1:1 n2:1 n3:1]"},
 		{"the shell of salloc", step + "SLURM_STEP_ID=4294967290", 0, "[n1:1 n2:1 n3:1]"},
-		{"a chunk of PBS", "PBS_NODEFILE=nodes NCPUS=3", 9, "[n1:3 n2:1]"},
+		{"a chunk of PBS", "PBS_NODEFILE=nodes NCPUS=3", 9, "[n1:3 n2:3]"},
 	} {
 		if got := fmt.Sprint(mustRead(t, sources(c.environ, details)).HostsFor(c.ranks)); got != c.want {
 			t.Errorf("%s: %s, want %s", c.name, got, c.want)
@@ -111,6 +111,7 @@ func TestConfinement(t *testing.T) {
 		{job, "cgroup", Confinement{}},
 		{script, "cgroup", Confinement{UnderShell: true}},
 		{script, "linuxproc", Confinement{}},
+		{task + "SLURM_GPUS_ON_NODE=2", "cgroup", Confinement{HiddenGPUs: true}},
 		{task + "SLURM_STEP_GPUS=0,3", "cgroup", Confinement{}},
 		{task + "SLURM_STEP_GPUS=0 SLURM_GPUS_ON_NODE=2", "cgroup", Confinement{HiddenGPUs: true}},
 		{task + "SLURM_STEP_GPUS=0 SLURM_GPUS_ON_NODE=1", "cgroup", Confinement{SharedNode: true}},

@@ -17,11 +17,8 @@ func (d Description) GrantedCores(s Sources) []hosts.Host {
 	}
 	all := slices.Clone(d.Hosts)
 	for i, h := range all {
-		switch first := d.Hosts[0]; d.Scheduler {
-		case "Slurm":
+		if d.Scheduler == "Slurm" || d.Scheduler == "PBS" {
 			all[i].Slots = d.Cores[h.Name]
-		case "PBS": // all chunks are taken to have as many cores per process as the first
-			all[i].Slots = max(h.Slots, h.Slots*d.Cores[first.Name]/max(first.Slots, 1))
 		}
 	}
 	return all

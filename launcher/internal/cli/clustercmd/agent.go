@@ -34,7 +34,7 @@ func Commands(env *cli.Env) []*cobra.Command {
 func agentCommand(env *cli.Env) *cobra.Command {
 	var o cluster.Options
 	var labels []string
-	var keyFile string
+	var keyFile, gpus string
 	var job, installs bool
 	cmd := &cobra.Command{
 		Use: "agent [--join HOST[:PORT],...] [flags]", Short: "Run an agent that adds this host to a cluster",
@@ -48,6 +48,7 @@ any running agent to --join. All agents share a key, which the first creates.`,
 				return err
 			}
 			if job {
+				hostsel.RestrictGPUs(gpus)
 				return runJobAgent(env, keyFile)
 			}
 			if !cmd.Flags().Changed("slots") {
@@ -97,6 +98,8 @@ any running agent to --join. All agents share a key, which the first creates.`,
 	f.BoolVar(&installs, "install", false, "write a systemd service that runs the agent with these flags")
 	f.BoolVar(&job, "job", false, "run the ranks of a single job (used by the launcher)")
 	_ = f.MarkHidden("job") // the flag exists
+	f.StringVar(&gpus, "job-gpus", "", "with --job, the `GPUS` that a scheduler has assigned (used by the launcher)")
+	_ = f.MarkHidden("job-gpus") // the flag exists
 	env.AddLogFlags(f)
 	return cmd
 }

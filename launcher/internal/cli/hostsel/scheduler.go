@@ -22,7 +22,7 @@ const launcherVariable = "GORUN_LAUNCHER"
 // sets s.idle unless that is this one. named reports whether flags name the hosts: each task then runs its own job.
 func (s *Selector) enterAllocation(ctx context.Context, named bool) (err error) {
 	from := allocation.Sources{Here: platform.Here{Environ: os.Environ(), Read: os.ReadFile}, Scontrol: scontrol}
-	if s.granted, err = allocation.Read(from); err != nil && !named {
+	if s.granted, err = allocation.Read(from); err != nil && !named && !inRank() { // a rank may have only the job's Identity
 		return launcher.Usage(err.Error() + ", or this one alone with -H localhost:N")
 	}
 	s.env.Options.Warnings = s.granted.Warnings
@@ -53,6 +53,15 @@ func (s *Selector) enterAllocation(ctx context.Context, named bool) (err error) 
 		c.HiddenGPUs, c.SharedNode = false, true
 	}
 	return s.moveToStep(ctx, c)
+}
+
+// RestrictGPUs limits a job agent's ranks to the GPUs that the scheduler has assigned on this host, unless the login
+// has done so. devices is the value of the agent's --job-gpus.
+func RestrictGPUs(devices string) {
+	visible, assigned := allocation.VisibleDevices(devices, os.ReadFile)
+	if _, set := os.LookupEnv("CUDA_VISIBLE_DEVICES"); assigned && !set {
+		_ = os.Setenv("CUDA_VISIBLE_DEVICES", visible) // the name is valid
+	}
 }
 
 // inRank reports whether a rank has started this process, for a nested job.

@@ -36,6 +36,10 @@ func (s *Selector) useSSH() error {
 	}
 	s.env.Options.Reach = launcher.Reach{
 		Each: func(ctx context.Context, names []string, _ []int, config []byte) (launcher.Booted, error) {
+			ssh := ssh
+			if devices := s.granted.Devices[names[0]]; devices != "" {
+				ssh.Args = append(JobAgentArgs(), "--job-gpus="+devices)
+			}
 			a, err := ssh.Start(ctx, names[0], config)
 			if err != nil {
 				return nil, err

@@ -54,6 +54,7 @@ func (j *Job) unlink(s control.Stranded, now time.Time) {
 	if !ok {
 		return
 	}
+	j.stuckFrom = 0 // the limit below replaces the one on attempts to reconnect
 	if j.broken[l] == nil {
 		j.broken[l] = &linkFailures{since: now}
 	}
@@ -71,9 +72,8 @@ func (j *Job) unlink(s control.Stranded, now time.Time) {
 		j.dropHostOf(l, now)
 	} else if !f.announced {
 		f.announced = true
-		j.at(host).warn("hosts %s can't reach each other%s", l, j.waitNote(irreversible, limit))
+		j.at(host).warn("hosts %s can't reach each other (%s)%s", l, words.Line(s.Detail), j.waitNote(irreversible, limit))
 	}
-	j.stuckFrom = 0 // this limit replaces the one on attempts to reconnect
 }
 
 // damage counts a rank's report of data that was corrupted in transit between two hosts. It warns at the 1st, 10th,

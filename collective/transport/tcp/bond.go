@@ -100,7 +100,7 @@ func (m *Mesh) bind(c *control, lanes map[int]socket, until time.Time) *bond {
 			continue
 		}
 		drained.Go(func() {
-			if !lane.discard(s.bytes-lane.in, until) {
+			if c.laneBroke.Load() || !lane.discard(s.bytes-lane.in, until) {
 				lane.close()
 				return
 			}

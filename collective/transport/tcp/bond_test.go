@@ -231,3 +231,29 @@ func TestBrokenBonds(t *testing.T) {
 		})
 	}
 }
+
+// An idle lane may break while its control connection survives. It then has no bytes to drain.
+func TestBrokenLaneIsNotReused(t *testing.T) {
+	c := testConfig()
+	c.Linger = 10 * time.Second
+	s := &survivors{t: t, fabrics: []*Fabric{listen(t, c), listen(t, c)}}
+	s.join(1)
+	if err := s.talk([]byte("before"), 0); err != nil {
+		t.Fatal(err)
+	}
+	for rank, m := range s.meshes {
+		if err := m.lanes[laneKey{1 - rank, 0}].plain.CloseWrite(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if s.talk([]byte("during"), 0) == nil {
+		t.Fatal("the broken lane works")
+	}
+	for _, m := range s.meshes {
+		<-m.ended
+	}
+	s.join(2)
+	if err := s.talk([]byte("after"), 0); err != nil {
+		t.Errorf("in the next generation: %v", err)
+	}
+}

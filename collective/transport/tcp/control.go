@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorun-ml/gorun/collective/transport"
@@ -16,6 +17,8 @@ import (
 // control is the control connection to a peer. It detects the loss of the peer and carries the reason when the peer
 // leaves or aborts.
 type control struct {
+	laneBroke atomic.Bool // a lane to this peer has failed, so none is kept for the next generation
+
 	peer transport.Peer
 	conn *wire
 	left chan struct{} // closed when the peer announces that it is leaving

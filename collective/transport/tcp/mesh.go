@@ -290,6 +290,7 @@ func (m *Mesh) lost(peer transport.Peer, why error) error {
 	if err != nil {
 		return err
 	}
+	control.laneBroke.Store(true)
 	timer := time.NewTimer(causeTimeout)
 	defer timer.Stop()
 	select {

@@ -14,7 +14,11 @@ const maxProbes = 24
 // mistake a slow receiver for a lost one.
 func tune(c *net.TCPConn, control bool, silence time.Duration) error {
 	every := max(silence/maxProbes, time.Second)
-	err := c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: every, Interval: every, Count: max(int(silence/every), 3)})
+	probes := max(int(silence/every), 3)
+	if !control {
+		probes *= 3 // an outage that breaks a lane then breaks the control connection too, and all are opened again
+	}
+	err := c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: every, Interval: every, Count: probes})
 	switch {
 	case err != nil:
 	case control:

@@ -120,6 +120,7 @@ func (c *Client) connect(ctx context.Context, secret [SecretBytes]byte) (*nats.C
 			default:
 			}
 		}),
+		nats.ReconnectErrHandler(c.giveUpIfRefused),
 		nats.ClosedHandler(func(*nats.Conn) { c.link.close() }),
 	}
 	for try, began := 1, time.Now(); ; try++ {

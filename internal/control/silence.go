@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"slices"
@@ -11,12 +12,14 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/gorun-ml/gorun/internal/net/retry"
 )
 
 // A client whose broker doesn't answer probes the broker's port, to tell death from silence:
 //
-//	connection refused      the launcher has exited       give up after goneAfter
+//	connection refused      the launcher has exited       give up within goneAfter
 //	no response             an outage, or a crashed host  wait for Env.HostTimeout first
 //	accepted, then nothing  the host is paused            wait for maxPause first
 //
@@ -71,6 +74,15 @@ func (c *Client) tolerateSilence(probe func(ctx context.Context, brokers string)
 			c.extensions.Add(1)
 			c.link.extend(c.nc)
 		}
+	}
+}
+
+// giveUpIfRefused skips the wait of goneAfter in a rank that saves when it loses its launcher. Its checkpoint should
+// exist before anyone resumes the job.
+func (c *Client) giveUpIfRefused(nc *nats.Conn, err error) {
+	if c.env.Emergency && !strings.Contains(c.env.Broker, ",") && errors.Is(err, syscall.ECONNREFUSED) {
+		c.link.end(fmt.Errorf("%w: %w", ErrLost, err))
+		nc.Close()
 	}
 }
 

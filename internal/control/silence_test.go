@@ -2,7 +2,9 @@ package control
 
 import (
 	"context"
+	"errors"
 	"net"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -93,4 +95,18 @@ func TestRankWaitsInsteadOfDroppingReports(t *testing.T) {
 			t.Errorf("%d steps ran, and the queue holds %d reports", steps, maxReports)
 		}
 	})
+}
+
+func TestRankWithCheckpointsActsOnARefusalAtOnce(t *testing.T) {
+	j := startJob(t)
+	c, err := Dial(t.Context(), Env{Job: "j1", Broker: j.addr, Member: "m0", Emergency: true}, j.secret)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = c.Close() }()
+	j.stop()
+	<-c.Done()
+	if err := c.link.err(); !c.Lost() || !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("it gave up with %v, want the refusal rather than a timeout", err)
+	}
 }

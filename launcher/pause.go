@@ -40,9 +40,15 @@ type pauses struct {
 
 // newPauses subscribes to the terminal's stop signals: Ctrl-Z, and reading or writing in the background. Ignored
 // signals stay ignored. A signal that arrives early is handled once the ranks have started.
-func newPauses(out *journal.Output) *pauses {
+//
+// Slurm suspends a job with SIGTSTP and then SIGSTOP to all of its processes. A handler that SIGSTOP has interrupted
+// would stop this process again after the job is resumed, so a Slurm job without a terminal has none.
+func newPauses(out *journal.Output, inSlurm bool) *pauses {
 	asked := make(chan os.Signal, 1)
 	p := &pauses{asked: asked, continued: make(chan os.Signal, 1), out: out}
+	if inSlurm && !hasTerminal() {
+		return p
+	}
 	for _, s := range []syscall.Signal{syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU} {
 		if !process.StartedIgnoring(s) {
 			signal.Notify(asked, s)
@@ -50,6 +56,12 @@ func newPauses(out *journal.Output) *pauses {
 	}
 	signal.Notify(p.continued, syscall.SIGCONT)
 	return p
+}
+
+// hasTerminal reports whether this process has a controlling terminal.
+func hasTerminal() bool {
+	tty, err := os.Open("/dev/tty")
+	return err == nil && tty.Close() == nil
 }
 
 // pause stops the worker processes on all hosts and then this process. It returns when the job continues. living

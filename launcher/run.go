@@ -293,7 +293,7 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 		return job.Verdict{}, err
 	}
 	defer endpoints.close()
-	pauses := newPauses(l.out) // before agents start, because they would not wait for a stopped launcher
+	pauses := newPauses(l.out, l.slurm != nil) // before agents start, because they would not wait for a stopped launcher
 	defer pauses.end()
 	stops := newDeadlines(l.Options, e.post)
 	user := newUserSignals(l.Options, e)

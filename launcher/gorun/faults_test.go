@@ -14,6 +14,7 @@ var failureTests = []struct{ fault, file, marker string }{
 	{"A rank is killed", "launcher/gorun/testdata/script/stop.txtar", "A rank is killed externally at a random step."},
 	{"A rank panics or exits with a nonzero status", "launcher/gorun/testdata/script/train.txtar", "A rank panics or exits with a nonzero status."},
 	{"Several ranks or hosts are lost together", "launcher/job/restarts_test.go", "func TestRanksLostTogetherCountOnce"},
+	{"A data set, hook or operator panics", "launcher/gorun/testdata/script/panics.txtar", "A panic in the program's code saves the completed steps"},
 	{"A rank fails repeatedly at the same step", "launcher/gorun/testdata/script/causes.txtar", "A rank fails at the same step every time."},
 	{
 		"A rank is killed for running out of memory",
@@ -66,6 +67,7 @@ var failureTests = []struct{ fault, file, marker string }{
 	{"Ranks write endless output, or output without newlines", "launcher/journal/output_test.go", "func TestASlowTerminalDoesNotBlockRanks"},
 	{"You press Ctrl-C", "launcher/gorun/testdata/script/stop.txtar", "On Ctrl-C, all ranks save after the same step and exit within 5 s."},
 	{"You press Ctrl-C again", "launcher/gorun/testdata/script/stop.txtar", "A second signal kills ranks that ignore the stop request."},
+	{"A scheduler signals all of the job's processes", "launcher/reach/reach_test.go", "func TestSSHSurvivesASchedulersSignals"},
 	{"You press Ctrl-Z", "launcher/gorun/testdata/script/pause.txtar", "Ctrl-Z pauses a job on all its hosts for any length of time, and fg resumes it."},
 	{
 		"gorun receives SIGTERM, or its terminal closes",
@@ -92,6 +94,8 @@ var failureTests = []struct{ fault, file, marker string }{
 	{"The launcher's host or the coordinators' hosts are paused", "internal/control/silence_test.go", "func TestAPausedBrokerIsToldFromOthers"},
 	{"A host reconnects after the job has given it up", "scripts/e2e/clusters", "also on h3, which is still cut off"},
 	{"An elastic job loses a host", "scripts/e2e/clusters", "agents: an elastic job loses a host, which comes back"},
+	{"A listed host is down when an elastic job starts", "launcher/down_hosts_test.go", "func TestElasticJobStartsWithoutAHostThatIsDown"},
+	{"An agent's host gets a new address", "launcher/cluster/readdressed_test.go", "func TestDaemonExitsOnlyIfItsAddressIsReplaced"},
 	{"A host joins or returns", "launcher/job/elastic_test.go", "func TestAJobGrowsOntoNewHosts"},
 	{"Slurm loses one of the job's nodes", "scripts/e2e/slurm", "Slurm: a node is lost"},
 	{"A Kubernetes pod is evicted, or returns with a new address", "launcher/cluster/daemon_test.go", "func TestANameOfAllHosts"},
@@ -123,6 +127,7 @@ var failureTests = []struct{ fault, file, marker string }{
 	{"Packets are delayed by 50 ms, reordered or occasionally lost", "launcher/membership/doubt_test.go", "func TestABadLinkIsNoDeath"},
 	{"A peer stops acknowledging TCP data", "scripts/e2e/clusters", "want less than 4 s"},
 	{"Data is corrupted between hosts", "collective/transport/faulty/faulty_test.go", "func flipped"},
+	{"Copying gorun, the program or its files takes long", "internal/control/slow_link_test.go", "func TestFetchFitsItsPiecesToTheLink"},
 	{"Clocks differ or jump", "launcher/clock_test.go", "func TestALaunchWarnsOfWrongClocks"},
 	{"No host is usable", "scripts/e2e/clusters", "ssh: a host that can't be reached"},
 	{"A host is listed under several names", "launcher/gorun/testdata/script/names.txtar", "All names and addresses of a host refer to the same host."},
@@ -185,6 +190,8 @@ var failureTests = []struct{ fault, file, marker string }{
 	{"A checkpoint belongs to a different model", "launcher/gorun/testdata/script/train.txtar", "A checkpoint belongs to a different model."},
 	{"A checkpoint was written in a newer format", "worker/checkpoint/damage_test.go", "func TestNewerFormatEndsTheSearch"},
 	{"One shard of a checkpoint is missing or corrupted", "worker/checkpoint/shard_test.go", "func TestDamagedShards"},
+	{"The checkpoint directory is deleted", "worker/saving_test.go", "func TestDeletedCheckpointDirectoryIsCreatedAgain"},
+	{"Array tasks share a checkpoint directory", "launcher/gorun/testdata/script/experiments.txtar", "Array tasks share a directory and a command line."},
 	{"The disk hangs", "worker/checkpoint/saver_test.go", "func TestHangingDisk"},
 	{
 		"`--checkpoint` has an unsupported scheme, such as `hdfs://`",

@@ -68,7 +68,7 @@ func (l *lease) age() (age time.Duration, valid bool) {
 // waits for the leader to confirm that the rank has not been replaced. It also returns if ctx is done or the client
 // shuts down.
 //
-// It also waits if so many step reports are undelivered that later ones would soon be dropped.
+// It also waits if the queue of undelivered step reports is nearly full, so that none is dropped.
 func (c *Client) AwaitLease(ctx context.Context, generation uint64) {
 	if len(c.reports.queue) > maxReports*3/4 {
 		_ = c.reports.drain(ctx) // it fails only for the reasons that end this wait

@@ -11,7 +11,7 @@ import (
 // suspicion. This file has the policy for it: how long the job waits depends on the kind of silence, and on what it
 // would cost to give up.
 
-// A silenceKind says what is known about a host or a rank that doesn't answer.
+// A silenceKind classifies a host or a rank that doesn't answer.
 type silenceKind uint8
 
 const (
@@ -21,7 +21,7 @@ const (
 	silentRank                         // no cause is known: it may be starved of CPU, or reconnecting
 )
 
-// A lossCost is what a job pays for giving up a host or a rank.
+// A lossCost classifies the cost of giving up a host or a rank.
 type lossCost uint8
 
 const (

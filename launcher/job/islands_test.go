@@ -101,6 +101,7 @@ type islands struct {
 	moving map[uint64]bool // generations with a step in progress
 	newest uint64          // newest generation that has completed a step
 	done   int             // steps completed in the newest state
+	lost   int             // completed steps that were lost
 	target int
 
 	cluster *cluster // simulates the hosts' agents; nil if agents are always up
@@ -188,8 +189,8 @@ func playIslands(seed uint64, whole bool) (wrong string, saw voyage, log []strin
 		w.saw.hostless++
 	case whole && v.Restarts > w.saw.cuts+w.saw.rumours+w.saw.deaths:
 		w.fail("%d restarts for %+v", v.Restarts, w.saw)
-	case rules.HostTimeout == time.Minute && w.saw.anew > 0 && w.saw.deaths+w.saw.rumours == 0:
-		w.fail("outages of less than a minute have lost the state")
+	case rules.HostTimeout == time.Minute && w.lost > 0 && w.saw.deaths+w.saw.rumours == 0:
+		w.fail("outages of less than a minute have cost %d steps", w.lost)
 	case !v.OK || v.Steps != w.target:
 		w.fail("verdict %+v (%v), want %d steps", v, v.Cause, w.target)
 	}
@@ -401,7 +402,7 @@ func (w *islands) sync(g rendezvous.Generation, all []*islander) {
 		}
 		w.note("generation %d begins anew", g.ID)
 		w.saw.anew++
-		w.done = 0
+		w.lost, w.done = w.lost+w.done, 0
 	}
 	for _, p := range all {
 		p.state, p.holds = state, true

@@ -2,12 +2,12 @@ package launcher
 
 import (
 	"context"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/gorun-ml/gorun/launcher/internal/allocation"
 	"github.com/gorun-ml/gorun/launcher/internal/envlist"
 )
 
@@ -31,10 +31,7 @@ func newSlurmJob(id string, environ []string) *slurmJob {
 	s := &slurmJob{id: id, scontrol: func(ctx context.Context, args ...string) string {
 		ctx, cancel := context.WithTimeout(ctx, scontrolWithin)
 		defer cancel()
-		cmd := exec.CommandContext(ctx, "scontrol", args...)
-		cmd.Env, cmd.WaitDelay = append(slices.Clone(environ), "SLURM_TIME_FORMAT=%s"), time.Second/10
-		out, _ := cmd.Output() // a failed command prints nothing useful
-		return string(out)
+		return allocation.System(ctx, environ).Query("scontrol", args...)
 	}}
 	end, _ := envlist.Lookup(environ)("SLURM_JOB_END_TIME")
 	s.end = slurmTime(end)

@@ -35,7 +35,7 @@ type Description struct {
 // Sources are the inputs of Read.
 type Sources struct {
 	platform.Here
-	Scontrol func(args ...string) string // runs Slurm's scontrol, and returns "" if that fails
+	Query func(program string, args ...string) string // runs a scheduler's command, and returns "" if that fails
 }
 
 func (s Sources) get(name string) string {

@@ -21,7 +21,10 @@ func sources(environ, scontrol string) Sources {
 		}
 		return nil, fs.ErrNotExist
 	}
-	return Sources{platform.Here{Environ: strings.Fields(environ), Read: read}, func(...string) string { return scontrol }}
+	return Sources{
+		Here:  platform.Here{Environ: strings.Fields(environ), Read: read},
+		Query: func(string, ...string) string { return scontrol },
+	}
 }
 
 func mustRead(t *testing.T, s Sources) Description {

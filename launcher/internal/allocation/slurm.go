@@ -23,7 +23,7 @@ func (d *Description) readSlurm(s Sources) error {
 		d.Cores[h.Name] = h.Slots
 	}
 	if slices.ContainsFunc(s.Environ, mentionsGPUs.MatchString) || d.Components != nil {
-		d.readGPUs(s.Scontrol("--details", "show", "job", d.JobID))
+		d.readGPUs(s.Query("scontrol", "--details", "show", "job", d.JobID))
 	}
 	nodes, tasks := s.get("SLURM_STEP_NODELIST"), s.get("SLURM_STEP_TASKS_PER_NODE")
 	if nodes == "" || tasks == "" || d.Components != nil || !platform.InStep(s.Here) {

@@ -53,7 +53,7 @@ func (d Description) Confinement(s Sources, pid int) (c Confinement) {
 		return c
 	}
 	if task != pid {
-		config := s.Scontrol("show", "config")
+		config := s.Query("scontrol", "show", "config")
 		c.UnderShell = config != "" && !byParents.MatchString(config)
 	}
 	if !platform.InStep(s.Here) {

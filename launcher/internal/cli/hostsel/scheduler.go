@@ -21,7 +21,7 @@ const launcherVariable = "GORUN_LAUNCHER"
 // enterAllocation reads the allocation of the batch scheduler, if any, and decides which process launches the job. It
 // sets s.idle unless that is this one. named reports whether flags name the hosts: each task then runs its own job.
 func (s *Selector) enterAllocation(ctx context.Context, named bool) (err error) {
-	from := allocation.Sources{Here: platform.Here{Environ: os.Environ(), Read: os.ReadFile}, Scontrol: scontrol}
+	from := allocation.System(ctx, os.Environ())
 	if s.granted, err = allocation.Read(from); err != nil && !named && !inRank() { // a rank may have only the job's Identity
 		return launcher.Usage(err.Error() + ", or this one alone with -H localhost:N")
 	}

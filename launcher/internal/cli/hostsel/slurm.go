@@ -6,11 +6,9 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
-	"time"
 
 	"golang.org/x/term"
 
@@ -23,19 +21,6 @@ import (
 	"github.com/gorun-ml/gorun/launcher/reach"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
-
-// scontrolWithin bounds a query at startup. It is Slurm's default MessageTimeout.
-const scontrolWithin = 10 * time.Second
-
-// scontrol returns the output of Slurm's scontrol, or "" if it fails.
-func scontrol(args ...string) string {
-	ctx, cancel := context.WithTimeout(context.Background(), scontrolWithin)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "scontrol", args...)
-	cmd.WaitDelay = time.Second
-	out, _ := cmd.Output() // a failed command prints nothing useful
-	return string(out)
-}
 
 // startStep runs gorun with args on nodes of one [allocation.Request] group, with all of the job's resources there.
 func (s *Selector) startStep(ctx context.Context, nodes, args []string, config []byte) (launcher.Booted, error) {

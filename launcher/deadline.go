@@ -20,6 +20,9 @@ type deadlines struct {
 	slurm    *slurmJob     // nil outside Slurm
 	post     func(job.Event)
 	unasked  chan signalAt // a signal whose deadline must still be queried from Slurm
+
+	timeLimit limitQuery    // nil unless the job must save before a time limit
+	grace     time.Duration // Options.Grace
 }
 
 type signalAt struct {
@@ -28,7 +31,11 @@ type signalAt struct {
 }
 
 func newDeadlines(o Options, tell func(job.Event)) *deadlines {
-	return &deadlines{platform: o.Deadline, slurm: o.slurm, post: tell, unasked: make(chan signalAt, 1)}
+	d := &deadlines{platform: o.Deadline, slurm: o.slurm, post: tell, unasked: make(chan signalAt, 1)}
+	if o.Checkpoint.Dir != "" {
+		d.timeLimit, d.grace = o.timeLimit, o.Grace
+	}
+	return d
 }
 
 // stop forwards to the job a stop request that a signal on any host has caused. For SIGTERM, it adds the time left

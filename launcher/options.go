@@ -111,7 +111,8 @@ type Options struct {
 	// checkpoint directory, they stop it as SIGTERM does, instead of being forwarded to the ranks.
 	Warnings []syscall.Signal `json:"-"`
 
-	slurm *slurmJob // nil outside Slurm
+	slurm     *slurmJob  // nil outside Slurm
+	timeLimit limitQuery // nil outside a batch job
 }
 
 // Default values for Options.

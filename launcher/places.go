@@ -60,6 +60,9 @@ func (o *Options) adoptGrace(p platform.Places, given bool) bool {
 	default:
 		o.Deadline = lessMargin(grace)
 	}
+	if o.slurm == nil && !o.Detach { // this sets no deadline, because a signal may also be a user's early warning
+		grace = cmp.Or(grace, o.adoptTimeLimit())
+	}
 	if grace == 0 || given {
 		return false
 	}

@@ -359,6 +359,7 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	}()
 	var asking sync.WaitGroup
 	asking.Go(func() { stops.askSlurm(recruiting) })
+	asking.Go(func() { stops.stopBeforeLimit(recruiting, l.out.Warn) })
 	asking.Go(func() { l.slurm.watchNodes(recruiting, e) })
 	relayed := make(chan struct{})
 	go func() {

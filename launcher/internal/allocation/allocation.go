@@ -1,9 +1,10 @@
-// Package allocation describes what a batch scheduler has granted to this process: nodes, cores, GPUs and warning
-// signals. It supports Slurm, PBS, LSF and Grid Engine.
+// Package allocation describes what a batch scheduler has granted to this process: nodes, cores, GPUs, time and
+// warning signals. It supports Slurm, PBS, LSF and Grid Engine.
 package allocation
 
 import (
 	"cmp"
+	"io/fs"
 	"slices"
 	"strconv"
 	"syscall"
@@ -35,6 +36,7 @@ type Description struct {
 // Sources are the inputs of Read.
 type Sources struct {
 	platform.Here
+	Stat  func(path string) (fs.FileInfo, error)
 	Query func(program string, args ...string) string // runs a scheduler's command, and returns "" if that fails
 }
 
@@ -55,13 +57,21 @@ func (s Sources) with(variables ...string) (hosts.Allocation, error) {
 	return a, err
 }
 
-// Read returns the allocation that this process runs in.
-func Read(s Sources) (d Description, err error) {
+// Identify returns a Description that has only its Allocation. Unlike Read, it doesn't query the scheduler.
+func Identify(s Sources) (d Description, err error) {
 	if d.Allocation, err = s.with(); err != nil {
 		return Description{}, err
 	}
 	if d.Scheduler == "" && s.get("SGE_ROOT") != "" && s.get("JOB_ID") != "" {
 		d.Scheduler, d.Ranks = "SGE", s.count("NSLOTS")
+	}
+	return d, nil
+}
+
+// Read returns the allocation that this process runs in.
+func Read(s Sources) (d Description, err error) {
+	if d, err = Identify(s); err != nil {
+		return Description{}, err
 	}
 	d.Cores, d.GPUs = map[string]int{}, map[string]int{}
 	switch d.Scheduler {

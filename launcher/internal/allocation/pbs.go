@@ -1,9 +1,12 @@
 package allocation
 
 import (
+	"cmp"
+	"errors"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"time"
 )
 
 var (
@@ -45,4 +48,17 @@ func VisibleDevices(devices string, read func(path string) ([]byte, error)) (vis
 		return "", false
 	}
 	return strings.NewReplacer(`\`, "", `"`, "").Replace(string(line[1])), true
+}
+
+func pbsTimeLimit(s Sources, now time.Time) (TimeLimit, error) {
+	job := s.Query("qstat", "-f", s.get("PBS_JOBID"))
+	if job == "" {
+		return TimeLimit{}, errors.New("qstat doesn't answer")
+	}
+	limit := duration(job, "Resource_List.walltime")
+	if limit == 0 {
+		return TimeLimit{}, nil
+	}
+	left := duration(job, "Walltime.Remaining") // only Torque has it
+	return TimeLimit{End: now.Add(cmp.Or(left, limit-duration(job, "resources_used.walltime")))}, nil
 }

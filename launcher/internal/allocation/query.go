@@ -17,6 +17,7 @@ const queryWithin = 10 * time.Second
 func System(ctx context.Context, environ []string) Sources {
 	return Sources{
 		Here: platform.Here{Environ: environ, Read: os.ReadFile},
+		Stat: os.Stat,
 		Query: func(program string, args ...string) string {
 			ctx, cancel := context.WithTimeout(ctx, queryWithin)
 			defer cancel()

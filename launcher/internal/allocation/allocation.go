@@ -83,9 +83,15 @@ func Read(s Sources) (d Description, err error) {
 	case "LSF":
 		d.Identity = []string{"LSB_JOBID", "LSB_JOBNAME", "LSB_JOBINDEX"}
 		d.Warnings = []syscall.Signal{syscall.SIGUSR2} // at the run limit
+		if s.HasGPUs() {
+			d.assignGPUs(lsfGPUs(s))
+		}
 	case "SGE":
 		d.Identity = []string{"JOB_ID", "JOB_NAME", "SGE_TASK_ID"}
 		d.Warnings = []syscall.Signal{syscall.SIGUSR1, syscall.SIGUSR2} // at the limit s_rt, and with qsub -notify
+		if s.HasGPUs() {
+			d.assignGPUs(sgeGPUs(s))
+		}
 	}
 	return d, err
 }

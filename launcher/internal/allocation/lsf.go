@@ -1,8 +1,10 @@
 package allocation
 
 import (
+	"cmp"
 	"errors"
 	"regexp"
+	"strings"
 	"time"
 )
 
@@ -32,4 +34,22 @@ func lsfTimeLimit(s Sources, now time.Time) (TimeLimit, error) {
 		return TimeLimit{}, err
 	}
 	return TimeLimit{End: now.Add(left)}, nil
+}
+
+// lsfGPU matches a row of the table GPU_ALLOCATION: a host unless it is that of the previous row, a task, and a GPU's
+// ID. For a MIG instance, the ID includes the placement, so that it isn't taken for the whole GPU.
+var lsfGPU = regexp.MustCompile(`^ ?(\S*) +\d+ +(\d+(?: +\d+/\d+)?)\s`)
+
+// lsfGPUs returns the IDs of the job's GPUs by host. LSF truncates long host names.
+func lsfGPUs(s Sources) map[string][]string {
+	_, table, _ := strings.Cut(s.Query("bjobs", "-l", "-gpu", lsfJob(s)), "GPU_ALLOCATION:")
+	table, _, _ = strings.Cut(table, "\n\n")
+	listed, host := map[string][]string{}, ""
+	for line := range strings.Lines(table) {
+		if row := lsfGPU.FindStringSubmatch(line); row != nil {
+			host = cmp.Or(row[1], host)
+			listed[host] = append(listed[host], row[2])
+		}
+	}
+	return listed
 }

@@ -94,7 +94,27 @@ func (s *Selector) useAllocation(cmd *cobra.Command) error {
 		return s.useSrun()
 	}
 	o.Forward = slices.Concat(a.Identity, o.Forward)
+	if err := s.warnOfUnknownGPUs(cmd.Context()); err != nil {
+		return err
+	}
 	return s.useSSH()
+}
+
+// warnOfUnknownGPUs warns if a job with GPUs has hosts on which its ranks may use those of other jobs. The job still
+// runs, because it may have whole hosts, or the site may confine logins.
+func (s *Selector) warnOfUnknownGPUs(ctx context.Context) error {
+	unknown := s.granted.UnknownGPUs()
+	usesGPUs := s.env.Options.Device == "cuda" || allocation.System(ctx, os.Environ()).HasGPUs()
+	if len(unknown) == 0 || !usesGPUs {
+		return nil
+	}
+	log, err := s.env.Logger()
+	if err != nil {
+		return err
+	}
+	log.Warn().Msgf("warning: %s doesn't say which GPUs the job has on %s, so ranks there may use those of other jobs: request whole hosts",
+		s.granted.Scheduler, strings.Join(unknown, ", "))
+	return nil
 }
 
 // useThisHost runs the job on this host, and on the other nodes of a platform if there are any.

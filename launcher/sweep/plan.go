@@ -4,10 +4,13 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/gorun-ml/gorun/launcher/view"
 )
 
 // A Plan holds the settings that identify a sweep. Running the same plan again resumes the sweep.
@@ -34,7 +37,31 @@ func (p Plan) id() string {
 	return fmt.Sprintf("%x", sha256.Sum256(text))
 }
 
-// folder returns the sweep's default directory.
+// masked returns the plan as it is stored and compared. A new token therefore continues the same sweep.
+func (p Plan) masked() Plan {
+	space, _ := parseSpace(p.Args) // an invalid plan has no dimensions
+	p.Args = space.mask(p.Args)
+	return p
+}
+
+// mask masks the secrets in a program's arguments. A flag that is searched is not a secret, whatever its name.
+func (s space) mask(args []string) []string {
+	masked := view.Masked(args)
+	for _, d := range s.dims {
+		masked[d.at] = args[d.at]
+	}
+	return masked
+}
+
+// defaultDir returns the sweep's default directory. Versions before 0.4.0 name it after the unmasked plan.
+func (p Plan) defaultDir() string {
+	if _, err := os.Stat(p.folder()); err == nil {
+		return p.folder()
+	}
+	return p.masked().folder()
+}
+
+// folder returns a directory that is named after the plan.
 func (p Plan) folder() string {
 	name := strings.Trim(strings.TrimSuffix(filepath.Base(p.Program), filepath.Ext(p.Program)), "./")
 	return filepath.Join("sweeps", strings.TrimPrefix(name+"-"+p.id()[:6], "-"))

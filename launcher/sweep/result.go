@@ -10,6 +10,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/launcher/internal/subjob"
+	"github.com/gorun-ml/gorun/launcher/view"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
@@ -62,7 +63,7 @@ type summary struct {
 func (s *study) summary(t *trial) summary {
 	told := summary{
 		Trial: t.number, State: s.stateOf(t), Epochs: t.epochs, Seconds: math.Round(t.seconds*1e3) / 1e3,
-		Settings: s.space.settings(t.point), Args: s.space.arguments(t.point, t.number), Cause: t.cause,
+		Settings: s.space.settings(t.point), Args: s.space.mask(s.space.arguments(t.point, t.number)), Cause: t.cause,
 	}
 	if len(t.values) > 0 {
 		told.Value = new(t.value())
@@ -80,7 +81,7 @@ func (r *runner) conclude(ctx context.Context) error {
 			"all trials failed; the first failure was: %s; see %s", first.cause, filepath.Join(r.Dir, trialName(first), subjob.LogName))}
 	}
 	all := result{Dir: r.Dir, Metric: r.Metric, Best: r.study.summary(best), Checkpoint: best.saved}
-	all.Command = words.Quote(slices.Concat(r.Typed, []string{r.Program}, all.Best.Args))
+	all.Command = words.Quote(slices.Concat(view.Masked(r.Typed), []string{r.Program}, all.Best.Args))
 	for _, t := range r.study.trials {
 		all.Trials = append(all.Trials, r.study.summary(t))
 	}

@@ -74,10 +74,10 @@ func openState(dir string, s *study, digest string) (_ *state, err error) {
 	has := func(kind string) bool {
 		return slices.ContainsFunc(events, func(e event) bool { return e.Event == kind })
 	}
-	st, same := &state{h, f}, h.Plan.id() == s.id()
+	st, same := &state{h, f}, h.Plan.masked().id() == s.masked().id()
 	switch {
 	case !has(reached) && (!same || has(failed) || !has(created)):
-		return st, st.begin(dir, s.Plan, digest)
+		return st, st.begin(dir, s.masked(), digest)
 	case !same:
 		return nil, fmt.Errorf("contains a different sweep, of %s; choose another directory with --dir",
 			words.Quote(append([]string{h.Plan.Program}, view.Masked(h.Plan.Args)...)))

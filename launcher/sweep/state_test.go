@@ -42,6 +42,22 @@ func reopened(t *testing.T, text []byte, p Plan) (s *study, dir string, st *stat
 	return s, dir, st, err
 }
 
+func TestSweepStoredWithItsSecretResumes(t *testing.T) {
+	p := keptPlan
+	p.Args = []string{"--lr", "0.0..1", "--api-key", "sesame"}
+	text := bytes.Replace(written(t), []byte(`"0.0..1"`), []byte(`"0.0..1","--api-key","sesame"`), 1)
+	if s, _, _, err := reopened(t, text, p); err != nil || len(s.trials) != 3 {
+		t.Errorf("%d trials and error %v, want 3 trials", len(s.trials), err)
+	}
+	t.Chdir(t.TempDir())
+	if err := os.MkdirAll(p.folder(), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if got := p.defaultDir(); got != p.folder() {
+		t.Errorf("the directory is %s, want the existing %s", got, p.folder())
+	}
+}
+
 func TestATornLineIsLeftOut(t *testing.T) {
 	text, end := written(t), 0
 	for line := range bytes.Lines(text) {

@@ -54,7 +54,7 @@ func Run(ctx context.Context, c Config, signals <-chan os.Signal) error {
 	if err != nil {
 		return err
 	}
-	c.Dir = cmp.Or(c.Dir, c.folder())
+	c.Dir = cmp.Or(c.Dir, c.defaultDir())
 	st, err := openState(c.Dir, s, c.Digest)
 	if err != nil {
 		return words.Refuse("%s: %v", c.Dir, err)

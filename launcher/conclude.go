@@ -44,7 +44,7 @@ func (l *launch) bringBack(c *remoteAgents, firstHost string, v job.Verdict, sig
 		c.agents.Order(agent, control.AgentOrder{End: true})
 	}
 	ctx, done := untilSignal(signals)
-	c.folders.Await(ctx)
+	c.folders.Await(ctx, l.hostTimeout())
 	_ = done() // the exit status is already decided
 	c.folders.Place(firstHost)
 	for _, line := range c.folders.Warnings() {
@@ -80,6 +80,9 @@ func (l *launch) conclude(v job.Verdict, refused error) int {
 				v.Status, v.OK, v.Cause = control.StatusCheckpoint, false, &job.Cause{Rank: -1, Host: l.host, Kind: control.KindLaunch, Detail: err.Error()}
 			}
 		}
+	}
+	if err := l.markFinished(v); err != nil {
+		log.Warn().Msg("cannot mark the run as finished: " + err.Error() + ": pass --resume=false to the next experiment")
 	}
 	if l.Failure != "" && v.Cause != nil {
 		if err := writeFailure(v, l.Failure); err != nil {

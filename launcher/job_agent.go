@@ -226,7 +226,7 @@ func (a JobAgent) serve(l agentConfig, rest io.Reader) error {
 	serving, endServing := context.WithCancel(ctx)
 	defer endServing()
 	h := &hostAgent{host: l.Host, name: l.agentName(), environ: a.Environ, client: client, ctx: serving}
-	h.files = jobfiles.NewSender(l.Host, folder, h.newsWithin)
+	h.files = jobfiles.NewSender(l.Host, folder, l.HostTimeout, h.newsWithin)
 	h.stager = jobfiles.NewStager(folder, jobfiles.ProgramCache(), func(digest string, w io.Writer) error { return client.Fetch(ctx, digest, w) })
 	h.agent = process.NewAgent(secret[:], h.lines, h.post)
 	h.agent.Adopt()

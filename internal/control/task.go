@@ -100,7 +100,7 @@ const pieceTimeout = 15 * time.Second
 
 // Fetch downloads a file that the launcher has offered to w, and verifies its digest. It fails if the download stalls.
 func (c *Client) Fetch(ctx context.Context, digest string, w io.Writer) error {
-	ctx, watchdog := transfer.NewWatchdog(ctx, transfer.StallTimeout, transfer.ErrStalled)
+	ctx, watchdog := transfer.WatchHost(ctx, c.env.HostTimeout)
 	defer watchdog.Stop()
 	return fetch(digest, io.MultiWriter(w, watchdog), func(body []byte) ([]byte, error) { return c.ask(ctx, subjectFile, body, pieceTimeout) })
 }

@@ -14,7 +14,19 @@ import (
 const StallTimeout = time.Minute
 
 // ErrStalled is the cause of a transfer that has made no progress for StallTimeout.
-var ErrStalled = fmt.Errorf("no progress for %v: check the network", StallTimeout)
+var ErrStalled = stalled(StallTimeout)
+
+func stalled(idle time.Duration) error {
+	return fmt.Errorf("no progress for %v: check the network", idle)
+}
+
+// WatchHost is NewWatchdog for a transfer within a running job, which outlasts every outage that the job waits for.
+func WatchHost(ctx context.Context, hostTimeout time.Duration) (context.Context, *Watchdog) {
+	if hostTimeout <= StallTimeout {
+		return NewWatchdog(ctx, StallTimeout, ErrStalled)
+	}
+	return NewWatchdog(ctx, hostTimeout, stalled(hostTimeout))
+}
 
 // A Watchdog cancels a transfer that moves no data for too long. A transfer that is merely slow may take as long as it
 // needs, and time during which this process is suspended doesn't count. It is safe for concurrent use.

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/net/transfer"
@@ -168,8 +169,8 @@ func (r *Receiver) Pending() (agents []string) {
 
 // Await waits until no files are pending, the transfer has stalled, or ctx is done. Files
 // that have not arrived by then stay on their hosts.
-func (r *Receiver) Await(ctx context.Context) {
-	ctx, watchdog := transfer.NewWatchdog(ctx, transfer.StallTimeout, transfer.ErrStalled)
+func (r *Receiver) Await(ctx context.Context, hostTimeout time.Duration) {
+	ctx, watchdog := transfer.WatchHost(ctx, hostTimeout)
 	defer watchdog.Stop()
 	for ctx.Err() == nil && len(r.Pending()) > 0 {
 		select {

@@ -23,7 +23,7 @@ func TestFailedTransferIsNotConfirmed(t *testing.T) {
 		if folders.Update("h1", control.AgentFolder{Host: "h1", Path: "/tmp/work", State: control.FolderSent}) {
 			t.Errorf("%s: the transfer was confirmed", name)
 		}
-		folders.Await(t.Context())
+		folders.Await(t.Context(), 0)
 		v := folders.CorrectVerdict(job.Verdict{Summary: "model saved to weights · 2 s"}, "h1", "here", "/home")
 		if want := "model saved to h1:/tmp/work/weights · 2 s"; v.Summary != want || len(v.Folders) != 1 {
 			t.Errorf("%s: the verdict has %q and %v, want %q and the folder", name, v.Summary, v.Folders, want)
@@ -62,10 +62,21 @@ func TestAwaitEndsWhenTheTransferStallsOrTheAgentExits(t *testing.T) {
 				}
 			}()
 			began := time.Now()
-			r.Await(t.Context())
+			r.Await(t.Context(), time.Second)
 			if took := time.Since(began); took != want || !strings.HasPrefix(last, "copying saved files from h1: 1") {
 				t.Errorf("agent exits: %v: waited %v, want %v; last line: %q", exits, took, want, last)
 			}
 		})
 	}
+}
+
+func TestAwaitLastsAsLongAsTheHostTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, began := NewReceiver(Destination{Dir: t.TempDir()}), time.Now()
+		r.Update("h1", control.AgentFolder{Host: "h1", State: control.FolderHasFiles})
+		r.Await(t.Context(), 5*time.Minute)
+		if took := time.Since(began); took != 5*time.Minute {
+			t.Errorf("waited %v, want 5m", took)
+		}
+	})
 }

@@ -24,9 +24,10 @@ const reportTimeout = 2 * time.Second
 // launcher informed of the directory's state, and sends the files when the agent is dismissed. The files are
 // deleted only after the launcher has confirmed that it has all of them.
 type Sender struct {
-	host   string
-	folder string // the agent's directory
-	news   func(context.Context, control.AgentNews) error
+	host        string
+	folder      string // the agent's directory
+	news        func(context.Context, control.AgentNews) error
+	hostTimeout time.Duration
 
 	mu      sync.Mutex
 	running map[string]bool     // members that run in the temporary directory
@@ -34,8 +35,8 @@ type Sender struct {
 }
 
 // NewSender returns a Sender for an agent's directory from NewDir. news sends a message to the launcher.
-func NewSender(host, folder string, news func(context.Context, control.AgentNews) error) *Sender {
-	return &Sender{host: host, folder: folder, news: news}
+func NewSender(host, folder string, hostTimeout time.Duration, news func(context.Context, control.AgentNews) error) *Sender {
+	return &Sender{host: host, folder: folder, news: news, hostTimeout: hostTimeout}
 }
 
 // report sends the state of the ranks' temporary working directory to the launcher, if it has changed. It is called
@@ -156,7 +157,7 @@ func (s *Sender) sendFile(ctx context.Context, path string, piece control.FilePi
 }
 
 func (s *Sender) send(ctx context.Context, piece control.FilePiece) error {
-	ctx, watchdog := transfer.NewWatchdog(ctx, transfer.StallTimeout, transfer.ErrStalled)
+	ctx, watchdog := transfer.WatchHost(ctx, s.hostTimeout)
 	defer watchdog.Stop()
 	return s.news(ctx, control.AgentNews{File: &piece})
 }

@@ -21,14 +21,10 @@ func (o *Options) typed() (program string, args []string) {
 }
 
 // recordedArguments returns the program's arguments in the form in which checkpoints store them, to detect changes
-// when a job resumes. Secrets are masked, so a new token does not count as a change. It returns "" for gorun's
-// built-in programs, which compare their settings themselves.
-func (o *Options) recordedArguments() string {
-	if o.Checkpoint.Dir == "" || o.Own {
-		return ""
-	}
+// when a job resumes. Secrets are masked, so a new token does not count as a change.
+func recordedArguments(args []string) string {
 	arguments := map[string]string{}
-	for _, s := range view.SettingsOf(o.Args) {
+	for _, s := range view.SettingsOf(args) {
 		arguments[s.Name] = s.Value
 	}
 	return control.EncodeArguments(arguments)

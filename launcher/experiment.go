@@ -1,40 +1,81 @@
 package launcher
 
 import (
-	"crypto/sha256"
-	"fmt"
+	"context"
 	"os"
-	"slices"
+	"path"
+	"strconv"
 	"strings"
+	"time"
 
-	"github.com/gorun-ml/gorun/internal/sys/checksum"
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/storage/marker"
 	"github.com/gorun-ml/gorun/launcher/internal/allocation"
+	"github.com/gorun-ml/gorun/launcher/internal/build"
 	"github.com/gorun-ml/gorun/launcher/internal/envlist"
+	"github.com/gorun-ml/gorun/launcher/internal/experiment"
+	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// identifyExperiment sets what ranks record in checkpoints, and compare when they choose a run to resume.
-func (o *Options) identifyExperiment() {
+// identifyExperiment sets what ranks record in checkpoints, and compare when they choose a run to resume. command is
+// the program before it was built or given an interpreter.
+func (o *Options) identifyExperiment(ctx context.Context, command build.Command) {
 	c := &o.Checkpoint
 	if c.Dir == "" {
 		return
 	}
-	c.Arguments, c.ArrayTask = o.recordedArguments(), allocation.ArrayIndex(envlist.Lookup(o.Environ))
-	if c.Implied && !o.Own { // other jobs don't compare programs, so they need not read a large file at every start
-		c.Program = programDigest(o.typed())
+	c.ArrayTask = allocation.ArrayIndex(envlist.Lookup(o.Environ))
+	if o.Own { // gorun's built-in programs compare their settings themselves
+		return
 	}
+	var inputs map[string]string
+	if c.OnPlatform {
+		inputs = experiment.Inputs(ctx, command, o.Forward)
+	}
+	c.Arguments, c.Inputs = recordedArguments(command.Args), control.EncodeArguments(inputs)
 }
 
-// programDigest identifies a program by the contents of its file, and of the Python script that it is given. It uses
-// the name for anything that is not a file, such as a command in PATH.
-func programDigest(program string, args []string) string {
-	parts := []string{program}
-	if at := slices.IndexFunc(args, func(arg string) bool { return strings.HasSuffix(arg, ".py") }); at >= 0 {
-		parts = append(parts, args[at])
+const markTimeout = 10 * time.Second
+
+// markFinished records the success of a job on a platform. Platforms don't restart such a job, so the next one with
+// the same command is another experiment.
+func (o *Options) markFinished(v job.Verdict) error {
+	step, unsaved := strconv.Atoi(strings.TrimPrefix(path.Base(v.Saved), "step-"))
+	if !o.Checkpoint.OnPlatform || o.Own || !v.OK || v.MaxStepsReached || unsaved != nil {
+		return nil
 	}
-	for i, path := range parts {
-		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-			parts[i], _ = checksum.File(path) // unreadable files count as equal
-		}
+	markers, err := marker.Open(o.Checkpoint.Dir, envlist.Lookup(o.Environ))
+	if err != nil {
+		return err
 	}
-	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%q", parts)))
+	defer markers.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), markTimeout)
+	defer cancel()
+	return markers.MarkFinished(ctx, v.Run, step)
+}
+
+// awaitOrphans delays a resuming job while ranks that have lost their launcher are saving to its checkpoint location.
+// It fails only if a signal arrives. The ranks report an unusable location.
+func (l *launch) awaitOrphans(signals <-chan os.Signal) error {
+	if !l.Checkpoint.Resume {
+		return nil
+	}
+	markers, err := marker.Open(l.Checkpoint.Dir, envlist.Lookup(l.Environ))
+	if err != nil {
+		return nil
+	}
+	defer markers.Close()
+	ctx, done := untilSignal(signals)
+	ctx, cancel := context.WithTimeout(ctx, control.SavePatience)
+	defer cancel()
+	waited := false
+	err = markers.AwaitSaved(ctx, func() {
+		waited = true
+		l.out.Warn("waiting for ranks that have lost their launcher to finish saving in " + l.Checkpoint.Dir)
+	})
+	stopped := done()
+	if waited && err != nil && stopped == nil {
+		l.out.Warn("resuming without their checkpoint: " + err.Error())
+	}
+	return stopped
 }

@@ -27,7 +27,7 @@ func (o *Options) Adopt(p platform.Places, given func(flag string) bool) (found 
 	}
 	c := &o.Checkpoint
 	if p.Checkpoint != "" && !given("checkpoint") && !o.Gang {
-		c.Dir, c.Implied = p.Checkpoint, !given("resume")
+		c.Dir, c.OnPlatform, c.Implied = p.Checkpoint, true, !given("resume")
 		c.Resume = c.Resume || c.Implied
 		all = append(all, "checkpoints in "+c.Dir)
 	}

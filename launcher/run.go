@@ -102,7 +102,6 @@ func (l *launch) run(signals <-chan os.Signal) (job.Verdict, error) {
 	if err := l.checkViews(); err != nil {
 		return job.Verdict{}, err
 	}
-	l.identifyExperiment()
 	var err error
 	if l.dir, err = os.Getwd(); err != nil {
 		return job.Verdict{}, refuse("the working directory: %v", err)
@@ -117,6 +116,7 @@ func (l *launch) run(signals <-chan os.Signal) (job.Verdict, error) {
 		return job.Verdict{}, refuse("cannot create the job's directory: %v%s", err, jobfiles.DirAdvice(err))
 	}
 	defer remove()
+	command := build.Command{Program: l.Program, Args: l.Args, Module: l.Module}
 	l.bin, err = l.build(folder, signals)
 	if err != nil {
 		return job.Verdict{}, err
@@ -129,6 +129,7 @@ func (l *launch) run(signals <-chan os.Signal) (job.Verdict, error) {
 		l.code = l.bin.Version(program)
 	}
 	staging, staged := untilSignal(signals)
+	l.identifyExperiment(staging, command)
 	err = l.stageOutputs(staging)
 	if err = cmp.Or(staged(), err); err != nil {
 		return job.Verdict{}, err
@@ -142,6 +143,9 @@ func (l *launch) run(signals <-chan os.Signal) (job.Verdict, error) {
 	}
 	if l.Backend == backendGorun && !l.Module && !IsPython(l.Program) {
 		l.out.Warn("--backend gorun has an effect only if " + l.Program + " starts a Python that has gorun's package")
+	}
+	if err := l.awaitOrphans(signals); err != nil {
+		return job.Verdict{}, err
 	}
 	l.uploads.Follow(uploads.Interval, l.out.Warn)
 	if l.Reach.Queue != nil {

@@ -5,22 +5,25 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/formats/manifestnote"
+	"github.com/gorun-ml/gorun/internal/storage/marker"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
 // Usually --resume continues the latest run, whatever its arguments. But the tasks of a job array share one command
 // line, and on a platform gorun resumes unasked. These jobs continue only a run of their own experiment.
 
-// programNote is the key in a checkpoint's Meta.Extra for control.Checkpointing.Program.
-const programNote = "program_digest"
+// inputsNote is the key in a checkpoint's Meta.Extra for control.Checkpointing.Inputs.
+const inputsNote = "inputs"
 
 // noteExperiment records in a checkpoint's notes what identifies the experiment of a job with the settings c.
 func noteExperiment(notes map[string]string, c control.Checkpointing) {
-	for key, value := range map[string]string{argumentsNote: c.Arguments, programNote: c.Program, manifestnote.ArrayTask: c.ArrayTask} {
+	for key, value := range map[string]string{argumentsNote: c.Arguments, inputsNote: c.Inputs, manifestnote.ArrayTask: c.ArrayTask} {
 		if value != "" {
 			notes[key] = value
 		}
@@ -30,7 +33,7 @@ func noteExperiment(notes map[string]string, c control.Checkpointing) {
 // otherExperiment returns why a checkpoint with the given notes is from another experiment than a job with the
 // settings c, or "" if the job may continue it. What an older gorun has not recorded counts as unchanged.
 func otherExperiment(notes map[string]string, c control.Checkpointing) (why string) {
-	task, program := notes[manifestnote.ArrayTask], notes[programNote]
+	task := notes[manifestnote.ArrayTask]
 	changes, _ := changedArguments(notes[argumentsNote], c.Arguments)
 	switch {
 	case task != "" && task != c.ArrayTask:
@@ -39,8 +42,24 @@ func otherExperiment(notes map[string]string, c control.Checkpointing) (why stri
 		return ""
 	case len(changes) > 0:
 		return "had other arguments (" + strings.Join(changes, "; ") + ")"
-	case c.Implied && program != "" && program != c.Program:
-		return "was trained by a different program"
+	case c.Implied:
+		return otherInputs(notes[inputsNote], c.Inputs)
+	}
+	return ""
+}
+
+// otherInputs is otherExperiment for two values of control.Checkpointing.Inputs. It ignores an input that only one
+// job has, such as a file that the first one created, or a variable for debugging.
+func otherInputs(before, now string) (why string) {
+	was, known := control.ParseArguments(before)
+	is, _ := control.ParseArguments(now)
+	if known && len(was) == 0 && len(is) > 0 {
+		return "was not started with --nnodes or on a platform"
+	}
+	for _, name := range slices.Sorted(maps.Keys(was)) {
+		if is.Has(name) && is.Get(name) != was.Get(name) {
+			return "was trained before " + name + " changed"
+		}
 	}
 	return ""
 }
@@ -59,23 +78,43 @@ func (p *process) runToResume(ctx context.Context) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		return ownRun(runs, c)
+		own, err := ownRun(runs, c)
+		if err == nil && c.Implied {
+			err = p.checkUnfinished(ctx, own)
+		}
+		return runOf(own), err
 	}
 	return "", nil
 }
 
+// checkUnfinished returns an error that wraps checkpoint.ErrNone if m is the result of a job that has succeeded.
+func (p *process) checkUnfinished(ctx context.Context, m checkpoint.Meta) error {
+	markers, err := marker.Open(p.saves.Dir, p.lookup)
+	if err != nil {
+		return err
+	}
+	defer markers.Close()
+	switch finished, err := markers.Finished(ctx, runOf(m), m.Step); {
+	case err != nil:
+		return &checkpoint.IOError{What: "checkpoints in " + p.saves.Dir, Err: err}
+	case finished:
+		return onlyOtherRuns{runOf(m), "of this command has finished"}
+	}
+	return nil
+}
+
 // ownRun returns the first of the runs that a job with the settings c may continue. If there is none, the error
 // wraps checkpoint.ErrNone.
-func ownRun(runs []checkpoint.Meta, c control.Checkpointing) (string, error) {
+func ownRun(runs []checkpoint.Meta, c control.Checkpointing) (checkpoint.Meta, error) {
 	for _, m := range runs {
 		if otherExperiment(m.Extra, c) == "" {
-			return runOf(m), nil
+			return m, nil
 		}
 	}
 	if len(runs) == 0 {
-		return "", checkpoint.ErrNone
+		return checkpoint.Meta{}, checkpoint.ErrNone
 	}
-	return "", onlyOtherRuns{runOf(runs[0]), otherExperiment(runs[0].Extra, c)}
+	return checkpoint.Meta{}, onlyOtherRuns{runOf(runs[0]), otherExperiment(runs[0].Extra, c)}
 }
 
 func runOf(m checkpoint.Meta) string { return cmp.Or(m.Lineage, m.Run, m.Job) }

@@ -12,6 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/storage/marker"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/internal/rollcall"
 )
@@ -29,6 +30,22 @@ import (
 func (p *process) launcherLost() bool {
 	c, ok := p.job.(*control.Client)
 	return ok && c.Lost()
+}
+
+// announceOrphaned makes resuming jobs wait for this process, from the loss of its launcher until it ends.
+func (p *process) announceOrphaned(c *control.Client) {
+	select {
+	case <-c.Done():
+	case <-p.ended:
+		return
+	}
+	if !c.Lost() || !p.emergency.possible || p.saves.Dir == "" || p.at.Load() == 0 {
+		return
+	}
+	if markers, err := marker.Open(p.saves.Dir, p.lookup); err == nil { // otherwise the save reports the error
+		defer markers.Close()
+		markers.HoldSaving(p.ended)
+	}
 }
 
 // saveOrphaned saves the unsaved steps if the launcher is lost. This rank is about to exit with the error cause, and

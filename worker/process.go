@@ -131,6 +131,7 @@ func (p *process) start() *process {
 	}
 	if c, ok := p.job.(*control.Client); ok {
 		p.warnFlight(c.ServeFlight(func() *control.Flight { return p.recorder.Recent(int(p.at.Load())) }))
+		p.joined.Go(func() { p.announceOrphaned(c) })
 	}
 	return p
 }

@@ -59,10 +59,14 @@ type Checkpointing struct {
 	// Arguments holds the program's arguments, as encoded by EncodeArguments. They are stored in checkpoints, so
 	// that a resumed job can report which arguments have changed. If it is "", arguments are not compared.
 	Arguments string
-	// Implied means that gorun has set Resume, and not the user. The job then resumes only a run with the same
-	// Arguments and Program.
-	Implied   bool   `json:",omitempty"`
-	Program   string `json:",omitempty"` // digest of the program; "" if unknown
+	// OnPlatform means that a platform may restart the job with the same command line. Ranks don't receive it.
+	OnPlatform bool `json:",omitempty"`
+	// Implied means that gorun has set Resume, and not the user. The job then resumes only an unfinished run with the
+	// same Arguments and Inputs.
+	Implied bool `json:",omitempty"`
+	// Inputs identifies the program, its configuration files and its variables, in the encoding of Arguments. The
+	// list is empty unless OnPlatform is set.
+	Inputs    string `json:",omitempty"`
 	ArrayTask string `json:",omitempty"` // index in a scheduler's job array; "" for none
 }
 
@@ -77,7 +81,7 @@ func (e Env) Environ() []string {
 		"GORUN_CHECKPOINT_DIR=" + e.Checkpoint.Dir, "GORUN_CHECKPOINT_EVERY=" + n(e.Checkpoint.Every), "GORUN_CHECKPOINT_INTERVAL=" + e.Checkpoint.Interval.String(),
 		"GORUN_CHECKPOINT_KEEP=" + n(e.Checkpoint.Keep), "GORUN_CHECKPOINT_KEEP_FOR=" + e.Checkpoint.KeepFor.String(),
 		"GORUN_RESUME=" + strconv.FormatBool(e.Checkpoint.Resume), "GORUN_RESUME_RUN=" + e.Checkpoint.Run,
-		"GORUN_CHECKPOINT_ARGUMENTS=" + e.Checkpoint.Arguments, "GORUN_CHECKPOINT_PROGRAM=" + e.Checkpoint.Program,
+		"GORUN_CHECKPOINT_ARGUMENTS=" + e.Checkpoint.Arguments, "GORUN_CHECKPOINT_INPUTS=" + e.Checkpoint.Inputs,
 		"GORUN_RESUME_IMPLIED=" + strconv.FormatBool(e.Checkpoint.Implied), "GORUN_ARRAY_TASK=" + e.Checkpoint.ArrayTask,
 		"GORUN_FLIGHT=" + e.Flight, "GORUN_HISTOGRAMS=" + n(e.Histograms), EmergencyVariable + "=" + strconv.FormatBool(e.Emergency), "GORUN_FALLBACK=" + e.Fallback,
 		"GORUN_HOST_TIMEOUT=" + e.HostTimeout.String(),
@@ -130,7 +134,7 @@ func ParseEnv(lookup func(string) (string, bool)) (e Env, ok bool, err error) {
 		Dir: text("GORUN_CHECKPOINT_DIR"), Every: number("GORUN_CHECKPOINT_EVERY"), Interval: duration("GORUN_CHECKPOINT_INTERVAL"),
 		Keep: number("GORUN_CHECKPOINT_KEEP"), KeepFor: duration("GORUN_CHECKPOINT_KEEP_FOR"),
 		Resume: strings.EqualFold(text("GORUN_RESUME"), "true"), Run: text("GORUN_RESUME_RUN"),
-		Arguments: text("GORUN_CHECKPOINT_ARGUMENTS"), Program: text("GORUN_CHECKPOINT_PROGRAM"),
+		Arguments: text("GORUN_CHECKPOINT_ARGUMENTS"), Inputs: text("GORUN_CHECKPOINT_INPUTS"),
 		Implied: text("GORUN_RESUME_IMPLIED") == "true", ArrayTask: text("GORUN_ARRAY_TASK"),
 	}
 	if text("GORUN_CHECKPOINT_OWNER") != "" {

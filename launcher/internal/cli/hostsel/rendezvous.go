@@ -33,8 +33,10 @@ func (s *Selector) usePlatform(cmd *cobra.Command) error {
 		return err
 	}
 	file := platform.HostFile(os.Environ())
-	if started := nodes.Count > 1 || file != "" || cmd.HasParent(); started && o.Checkpoint.Dir != "" && !cmd.Flags().Changed("resume") {
-		o.Checkpoint.Resume, o.Checkpoint.Implied = true, true // platforms restart a job with the same command line
+	if started := nodes.Count > 1 || file != "" || cmd.HasParent(); started && o.Checkpoint.Dir != "" {
+		c := &o.Checkpoint
+		c.OnPlatform, c.Implied = true, !cmd.Flags().Changed("resume")
+		c.Resume = c.Resume || c.Implied
 	}
 	switch {
 	case o.Program == "": // the caller rejects this, so don't wait for other nodes

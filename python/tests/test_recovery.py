@@ -100,6 +100,16 @@ def test_exception_is_shown_once_and_work_is_saved(tmp_path):
     assert "5 steps done" in output and results(output) == want, output
 
 
+def test_ranks_save_without_the_launcher(tmp_path):
+    flags = "-np 2 --checkpoint saved"
+    run(tmp_path, flags, "sharded.py 2", status=-9, KILLS_LAUNCHER="0:forward:5")
+    want = results(run(tmp_path / "undisturbed", "-np 2 sharded.py 2"))
+    output = run(tmp_path, flags, "--resume sharded.py 2")
+    resumed = re.search(r"(\d+) steps done", output)
+    assert resumed and int(resumed[1]) >= 5 and results(output) == want, output
+    assert not list(tmp_path.glob("saved/.saving-*"))
+
+
 def test_late_rank_prints_its_stack(tmp_path):
     output = ""
     with start(tmp_path, "-np 2 --stall 1s --restarts 0 misused.py hang") as job:

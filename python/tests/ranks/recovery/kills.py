@@ -9,10 +9,15 @@ import torch
 
 
 def moment(name, step):
-    """Kill this process, once, if KILLS has RANK:NAME:STEP. Rank TOGETHER dies with it. RAISES raises instead, every time."""
+    """Kill this process, once, if KILLS has RANK:NAME:STEP. Rank TOGETHER dies with it. RAISES raises instead, every time.
+
+    KILLS_LAUNCHER has the same format, and kills gorun.
+    """
     now = f"{os.environ['RANK']}:{name}:{step}"
     if now in os.environ.get("RAISES", "").split():
         raise ValueError("the labels are wrong")
+    if now == os.environ.get("KILLS_LAUNCHER"):
+        os.kill(os.getppid(), signal.SIGKILL)
     if now in os.environ.get("KILLS", "").split() and not pathlib.Path(now).exists():
         pathlib.Path(now).touch()
         if other := os.environ.get("TOGETHER"):

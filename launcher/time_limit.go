@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/net/retry"
 	"github.com/gorun-ml/gorun/launcher/internal/allocation"
 	"github.com/gorun-ml/gorun/launcher/job"
@@ -63,10 +64,10 @@ func (d *deadlines) stopBeforeLimit(ctx context.Context, warn func(string)) {
 		limit = latest
 	}
 	left := time.Until(limit.End)
-	stop := job.StopAsked{Signal: syscall.SIGTERM, Relayed: true} // the scheduler's own signal must not count as a second
+	stop := job.StopAsked{Signal: syscall.SIGTERM, By: control.ByTimeLimit, Relayed: true} // the scheduler's own signal must not count as a second
 	if limit.Kills {
 		stop.Within = max(lessMargin(left), 1)
 	}
-	warn(fmt.Sprintf("the job reaches its time limit in %v, so it stops as for SIGTERM", left.Round(time.Second)))
+	warn(fmt.Sprintf("the job reaches its time limit in %v, so it stops", left.Round(time.Second)))
 	d.post(stop)
 }

@@ -170,3 +170,6 @@ type Command struct {
 	Trace      string `json:"trace,omitempty"`  // ID of the only member that prints its Python stack, immediately
 	Why        string `json:"why"`
 }
+
+// ByTimeLimit takes the place of a user's name when a job stops because its scheduler is about to end it.
+const ByTimeLimit = "the scheduler's time limit"

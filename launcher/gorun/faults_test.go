@@ -69,6 +69,7 @@ var failureTests = []struct{ fault, file, marker string }{
 	{"You press Ctrl-C again", "launcher/gorun/testdata/script/stop.txtar", "A second signal kills ranks that ignore the stop request."},
 	{"A scheduler signals all of the job's processes", "launcher/reach/reach_test.go", "func TestSSHSurvivesASchedulersSignals"},
 	{"Slurm cancels the job, or its time limit is reached", "scripts/e2e/slurm", "Slurm: the guide's commands save, return and resume"},
+	{"A PBS, LSF or Grid Engine job nears its time limit", "scripts/e2e/gridengine", "Grid Engine: h_rt alone"},
 	{"Grid Engine warns before it kills the job", "scripts/e2e/gridengine", "Grid Engine: qdel"},
 	{"You press Ctrl-Z", "launcher/gorun/testdata/script/pause.txtar", "Ctrl-Z pauses a job on all its hosts for any length of time, and fg resumes it."},
 	{

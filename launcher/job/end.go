@@ -203,6 +203,8 @@ func (j *Job) signalled(e StopAsked, now time.Time) {
 	switch {
 	case e.Now:
 		j.note("%s: ranks are killed immediately", what)
+	case e.By == control.ByTimeLimit:
+		j.note("%s", how)
 	case e.By != "":
 		j.note("%s: %s; --now kills them immediately", what, how)
 	case saving || e.Signal == syscall.SIGHUP:

@@ -97,7 +97,7 @@ type (
 	StopAsked struct {
 		Signal  syscall.Signal
 		Relayed bool
-		By      string // the user who ran gorun stop; "" for a signal
+		By      string // the user who ran gorun stop, or the scheduler's time limit; "" for a signal
 		Now     bool   // kill the ranks instead of waiting for them to exit
 		// Within is the time left until a scheduler kills the job, or 0 if there is no such deadline.
 		Within time.Duration
@@ -161,6 +161,8 @@ func (Tick) isEvent()        {}
 // asked describes where the stop request came from, for messages. An example is "SIGTERM to gorun".
 func (e StopAsked) asked() string {
 	switch {
+	case e.By == control.ByTimeLimit:
+		return e.By
 	case e.By != "" && e.Now:
 		return "gorun stop --now (" + e.By + ")"
 	case e.By != "":

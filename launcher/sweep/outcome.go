@@ -40,6 +40,8 @@ func judge(v job.Verdict, c *curve, limit int) (outcome, event) {
 	e.Cause = words.Line(e.Cause)
 	own := kind == control.KindExit || kind == control.KindError // the exit status is the program's own
 	switch {
+	case kind == control.KindStopped && strings.Contains(e.Cause, control.ByTimeLimit):
+		return fatal, e
 	case kind == control.KindStopped && !strings.Contains(e.Cause, "gorun stop"):
 		return interrupted, e
 	case kind == control.KindHost, kind == control.KindLost, v.Status == control.StatusNoHost && !own,

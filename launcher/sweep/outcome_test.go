@@ -42,6 +42,7 @@ func TestWhatAVerdictMeans(t *testing.T) {
 		{ended(control.KindExit, 69, "exited with status 69"), "loss", "", decided, "exited with status 69: KeyError: 3"},
 		{ended(control.KindStopped, 75, "was stopped by gorun stop (ann@h1)"), "loss", "", decided, "was stopped by gorun stop (ann@h1)"},
 		{ended(control.KindStopped, 75, "was stopped by SIGTERM"), "loss", "", interrupted, "was stopped by SIGTERM"},
+		{ended(control.KindStopped, 75, control.ByTimeLimit), "loss", "", fatal, control.ByTimeLimit},
 		{ended(control.KindLaunch, 69, "no route"), "loss", "", hostFailed, "no route"},
 		{ended(control.KindLaunch, 64, "bad flag"), "loss", "", fatal, "bad flag"},
 		{ended(control.KindCheckpoint, 74, "failed: no space"), "loss", "", fatal, "no space"},

@@ -65,7 +65,7 @@ const leaveSignal = syscall.SIGUSR1
 
 const (
 	maxConfigBytes = 64 << 10
-	configTimeout  = 10 * time.Second
+	configTimeout  = control.DefaultHostTimeout // the job's own timeout is in the configuration
 	freePorts      = 8
 	agentLeave     = 2 * time.Second
 )

@@ -44,7 +44,7 @@ func TestALetterThatDoesNotComeIsNotWaitedForForEver(t *testing.T) {
 		r, w := io.Pipe()
 		defer func() { _ = w.Close() }() // unblock the reader
 		var said bytes.Buffer
-		if status := (JobAgent{Version: "v", In: r, Out: io.Discard, Err: &said}).Run(); status != control.StatusTemporary || !strings.Contains(said.String(), "no configuration from a launcher on standard input within 10s") {
+		if status := (JobAgent{Version: "v", In: r, Out: io.Discard, Err: &said}).Run(); status != control.StatusTemporary || !strings.Contains(said.String(), "no configuration from a launcher on standard input within 1m0s") {
 			t.Errorf("status %d, %q", status, said.String())
 		}
 	})

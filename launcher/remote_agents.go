@@ -78,7 +78,7 @@ type Reach struct {
 }
 
 const (
-	helloTimeout = 30 * time.Second // timeout for the hello messages of agents that have started
+	helloTimeout = control.DefaultHostTimeout // timeout for the hello messages of agents that have started
 )
 
 var errNoReach = errors.New("there is no way to start an agent on it")

@@ -40,7 +40,11 @@ func (s *Selector) useSSH() error {
 			if devices := s.granted.Devices[names[0]]; devices != "" {
 				ssh.Args = append(JobAgentArgs(), "--job-gpus="+devices)
 			}
-			a, err := ssh.Start(ctx, names[0], config)
+			var a *reach.Agent
+			err := s.outlastOutage(ctx, func() (err error) {
+				a, err = ssh.Start(ctx, names[0], config)
+				return err
+			})
 			if err != nil {
 				return nil, err
 			}

@@ -30,7 +30,7 @@ func (o *Options) identifyExperiment(ctx context.Context, command build.Command)
 	}
 	var inputs map[string]string
 	if c.OnPlatform {
-		inputs = experiment.Inputs(ctx, command, o.Forward)
+		inputs = experiment.Inputs(ctx, command, o.Forward, o.Environ)
 	}
 	c.Arguments, c.Inputs = recordedArguments(command.Args), control.EncodeArguments(inputs)
 }

@@ -33,7 +33,7 @@ func noteExperiment(notes map[string]string, c control.Checkpointing) {
 // otherExperiment returns why a checkpoint with the given notes is from another experiment than a job with the
 // settings c, or "" if the job may continue it. What an older gorun has not recorded counts as unchanged.
 func otherExperiment(notes map[string]string, c control.Checkpointing) (why string) {
-	task := notes[manifestnote.ArrayTask]
+	task, input := notes[manifestnote.ArrayTask], changedInput(notes[inputsNote], c.Inputs)
 	changes, _ := changedArguments(notes[argumentsNote], c.Arguments)
 	switch {
 	case task != "" && task != c.ArrayTask:
@@ -42,23 +42,26 @@ func otherExperiment(notes map[string]string, c control.Checkpointing) (why stri
 		return ""
 	case len(changes) > 0:
 		return "had other arguments (" + strings.Join(changes, "; ") + ")"
-	case c.Implied:
-		return otherInputs(notes[inputsNote], c.Inputs)
+	case c.Implied && notes[inputsNote] == control.EncodeArguments(nil):
+		return "was not started with --nnodes or on a platform"
+	case c.Implied && input != "":
+		return "was trained before " + input + " changed"
 	}
 	return ""
 }
 
-// otherInputs is otherExperiment for two values of control.Checkpointing.Inputs. It ignores an input that only one
-// job has, such as a file that the first one created, or a variable for debugging.
-func otherInputs(before, now string) (why string) {
-	was, known := control.ParseArguments(before)
+// changedInput compares two values of control.Checkpointing.Inputs, and returns the name of the first input that
+// differs, or "". It ignores a file that only one job has, because the program may have created it.
+func changedInput(before, now string) string {
+	was, _ := control.ParseArguments(before)
 	is, _ := control.ParseArguments(now)
-	if known && len(was) == 0 && len(is) > 0 {
-		return "was not started with --nnodes or on a platform"
+	if len(was) == 0 || len(is) == 0 {
+		return ""
 	}
-	for _, name := range slices.Sorted(maps.Keys(was)) {
-		if is.Has(name) && is.Get(name) != was.Get(name) {
-			return "was trained before " + name + " changed"
+	for _, name := range slices.Concat(slices.Sorted(maps.Keys(was)), slices.Sorted(maps.Keys(is))) {
+		compared := strings.HasPrefix(name, "$") || was.Has(name) && is.Has(name)
+		if compared && was.Get(name) != is.Get(name) {
+			return name
 		}
 	}
 	return ""

@@ -73,7 +73,7 @@ func (p *process) saveOrphaned(ctx context.Context, last rendezvous.Generation, 
 	}
 	switch saved := p.saved.Load(); {
 	case saved != nil && saved.Step >= step:
-		p.tellOrphaned(fmt.Sprintf("saved %s: continue with --resume", saved.Path))
+		p.tellOrphaned(fmt.Sprintf("saved %s: continue with --resume=%s", saved.Path, saved.Run))
 	case p.emergency.covered.Load() >= int64(step): // the rank that publishes reports the result
 	case errors.Is(err, errEmergencyOver):
 		p.tellOrphaned(fmt.Sprintf("step %d was not saved: the remaining ranks don't hold the whole state", step))

@@ -90,6 +90,9 @@ func (s *Session) reportRun(meta checkpoint.Meta) {
 	default:
 		s.Log("warning: continuing %s, with different program arguments: %s", run, strings.Join(changes, "; "))
 	}
+	if input := changedInput(meta.Extra[inputsNote], s.p.saves.Inputs); input != "" {
+		s.Log("warning: the first %d steps were trained before %s changed: --resume=false starts from the beginning", meta.Step, input)
+	}
 }
 
 // changedArguments compares the program arguments recorded in a checkpoint (before) with this job's (now), and

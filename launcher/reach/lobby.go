@@ -58,7 +58,8 @@ func (a Arrival) Listen(bind string) (*Lobby, error) {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return nil, &words.Refusal{Status: control.StatusNoHost, Text: fmt.Sprintf(
-			"node-0: port %d is in use, maybe by another job with this name: choose another port on all nodes with GORUN_FIRST_NODE=%s:PORT",
+			"node-0: port %d is in use, maybe by another job with this name: wait for it to exit, or choose another port on all nodes "+
+				"with --master-port or GORUN_FIRST_NODE=%s:PORT",
 			a.Nodes.Port, a.Nodes.First)}
 	case err != nil:
 		return nil, &words.Refusal{Status: control.StatusNoHost, Text: "node-0: " + err.Error()}

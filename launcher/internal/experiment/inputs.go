@@ -14,6 +14,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/sys/checksum"
 	"github.com/gorun-ml/gorun/launcher/internal/build"
+	"github.com/gorun-ml/gorun/launcher/internal/envlist"
 	"github.com/gorun-ml/gorun/launcher/view"
 )
 
@@ -21,14 +22,18 @@ var (
 	configFormat = regexp.MustCompile(`(?i)\.(ya?ml|toml|ini|cfg|conf|gin|jsonnet)$`)
 	configName   = regexp.MustCompile(`(?i)(^|[-_.])(c|conf|config|configuration|cfg|hparams|settings|deepspeed|flagfile)($|[-_.])`)
 	outputName   = regexp.MustCompile(`(?i)^o$|(^|[-_.])(out|save|dump|write|export|log|result|report|metric|stat|summary|progress)`)
+	// systemVariable matches variables that describe where or how a job runs, which may change when it restarts.
+	systemVariable = regexp.MustCompile(`^(SLURM|PBS|LSB|SGE|JOB|NCCL|GLOO|CUDA|OMP|AWS|LD|SSH|XDG|KRB5\w*|PATH|PYTHONPATH|PWD|TMPDIR|RANK)(_|$)|` +
+		`(^|_)(ADDR|PORT|IP|HOST|HOSTNAME|NODE|POD|JOB_?ID|RUN_ID|RESTART|SCRATCH|CACHE|DEBUG)(_|$)`)
 )
 
 // maxConfigBytes keeps a data set with a configuration file's name from being read.
 const maxConfigBytes = 1 << 20
 
 // Inputs returns a value for each input of a command, by a name that users recognize. The inputs are the program,
-// the configuration files among its arguments, and those variables that are given as NAME=VALUE.
-func Inputs(ctx context.Context, c build.Command, variables []string) map[string]string {
+// the configuration files among its arguments, and the variables of -x, whose names begin with "$". environ has the
+// values of those that are given without one.
+func Inputs(ctx context.Context, c build.Command, variables, environ []string) map[string]string {
 	inputs := map[string]string{"the program": programDigest(ctx, c)}
 	for _, s := range view.SettingsOf(c.Args) {
 		for path := range strings.SplitSeq(s.Value, ",") {
@@ -39,9 +44,13 @@ func Inputs(ctx context.Context, c build.Command, variables []string) map[string
 			}
 		}
 	}
-	for _, v := range view.Masked(variables) {
-		if name, value, given := strings.Cut(v, "="); given {
-			inputs["$"+name] = value
+	for _, v := range variables {
+		name, value, given := strings.Cut(v, "=")
+		if !given {
+			value, _ = envlist.Lookup(environ)(name)
+		}
+		if !systemVariable.MatchString(name) {
+			inputs["$"+name] = view.Masked([]string{name + "=" + value})[0]
 		}
 	}
 	return inputs

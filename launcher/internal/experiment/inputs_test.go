@@ -51,10 +51,10 @@ func TestInputsChangeOnlyWithFilesThatTheCommandReads(t *testing.T) {
 		words := strings.Fields(command)
 		c := build.Command{Program: words[0], Args: words[1:]}
 		var got []string
-		before := Inputs(t.Context(), c, nil)
+		before := Inputs(t.Context(), c, nil, nil)
 		for _, name := range slices.Sorted(maps.Keys(files)) {
 			write(name)
-			after := Inputs(t.Context(), c, nil)
+			after := Inputs(t.Context(), c, nil, nil)
 			if !maps.Equal(before, after) {
 				got = append(got, name)
 			}

@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 
+	"github.com/gorun-ml/gorun/internal/control/currentjob"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
@@ -99,12 +101,32 @@ func encode(t *Trained) (note string, inputs int, err error) {
 var ErrNoNetwork = errors.New("the checkpoint does not describe its network: " +
 	"set worker.State's Notes to export.Notes and continue with --resume, or save a bundle from the program")
 
+// distProgress names a tensor that only the checkpoints of package dist have.
+const distProgress = "extra.dist.progress"
+
+// distNetworkError is ErrNoNetwork with the remedy for a program that uses package dist, and so has no worker.State.
+type distNetworkError struct{}
+
+func (distNetworkError) Is(target error) bool { return target == ErrNoNetwork }
+
+func (distNetworkError) Error() string {
+	return "a checkpoint of a worker/dist program has the weights, but not the graph: " +
+		"call export.Save(dir, export.Trained{Net: graph.Between(inputs, outputs)}) on rank 0 after the training loop, " +
+		"and run the program again with the same --checkpoint and --resume, which skips the completed steps (docs/guides/bundles.md)"
+}
+
 // Checkpoint exports a checkpoint as a new version of the bundle dir, creating the bundle if needed. The same
 // checkpoint always produces the same bytes. If the newest version already came from this checkpoint, no version is
-// added.
+// added. Under gorun bench scaling, Checkpoint writes nothing and returns version 0.
 func Checkpoint(dir string, meta checkpoint.Meta, tensors []checkpoint.Tensor) (version int, added bool, err error) {
+	if currentjob.InBenchmark() {
+		return 0, false, nil
+	}
 	if why := meta.Extra[noteFailure]; why != "" {
 		return 0, false, errors.New(why)
+	}
+	if slices.ContainsFunc(tensors, func(t checkpoint.Tensor) bool { return t.Name == distProgress }) {
+		return 0, false, distNetworkError{}
 	}
 	m, err := decode(meta.Extra)
 	if err != nil {

@@ -3,7 +3,9 @@ package export
 import (
 	"errors"
 	"fmt"
+	"maps"
 
+	"github.com/gorun-ml/gorun/internal/control/currentjob"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
@@ -41,7 +43,24 @@ type weighted interface {
 }
 
 // Save adds the network to the bundle dir, creating the bundle if needed, and returns the new version number.
+// In a program that uses package dist, the version records the job, the run and the number of steps.
+//
+// Save writes nothing and returns version 0 under gorun bench scaling, and while a process replays code that its job
+// has already run (see dist.Job.Replaying).
 func Save(dir string, t Trained) (version int, err error) {
+	job := currentjob.Describe()
+	if job.Benchmark || job.Replaying {
+		return 0, nil
+	}
+	provenance := make(map[string]string)
+	maps.Copy(provenance, job.Provenance)
+	maps.Copy(provenance, t.Provenance)
+	t.Provenance = provenance
+	return t.write(dir)
+}
+
+// write adds the network to the bundle dir, and returns the new version number.
+func (t Trained) write(dir string) (version int, err error) {
 	if own, ok := t.Net.(weighted); ok {
 		if t.Tensors, err = own.Weights(); err != nil {
 			return 0, fmt.Errorf("export: %w", err)

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gorun-ml/gorun/internal/control/currentjob"
 	"github.com/gorun-ml/gorun/internal/storage/mirror"
 	"github.com/gorun-ml/gorun/internal/storage/store"
 	"github.com/gorun-ml/gorun/serving/bundle"
@@ -42,7 +43,7 @@ func FromSession(s Session, dir string, t Trained) error {
 	provenance := s.Provenance()
 	maps.Copy(provenance, t.provenance())
 	t.Provenance, t.Digest = provenance, nil
-	return once(s, dir, provenance, func() (int, error) { return Save(dir, t) })
+	return once(s, dir, provenance, func() (int, error) { return t.write(dir) })
 }
 
 // Finished saves a model that is already an ONNX graph to the bundle dir, in the same way as [FromSession].
@@ -73,7 +74,7 @@ func ended(s Session) error {
 // exports reports whether this rank writes the bundle. Only rank 0 does. It does not if the job is a benchmark, or
 // if it is catching up by repeating work that the job has already finished (see worker.Session.Replaying).
 func exports(s Session) bool {
-	if job, ok := s.(interface{ Benchmark() bool }); ok && job.Benchmark() {
+	if job, ok := s.(interface{ Benchmark() bool }); ok && job.Benchmark() || currentjob.InBenchmark() {
 		return false
 	}
 	phase, ok := s.(interface{ Replaying() bool })

@@ -59,7 +59,11 @@ type Job struct {
 
 // Init returns the job that this process was started for. The process joins the other ranks in the first
 // call of Batches, Rank or Size, so it can load its data before that.
-func Init() *Job { return start(worker.Background, os.Exit) }
+func Init() *Job {
+	j := start(worker.Background, os.Exit)
+	j.registerForExport()
+	return j
+}
 
 // start implements Init. It takes worker.Background and os.Exit as arguments, so that tests can replace them.
 func start(background func(func(context.Context) error) int, exit func(status int)) *Job {

@@ -74,6 +74,7 @@ var subcommands = patterns{"launcher/internal/cli/..."}
 
 // entries lists the files outside main packages that may read the environment and exit the process.
 var entries = []string{
+	"internal/control/currentjob/currentjob.go",
 	"internal/ml/settings/environment.go",
 	"internal/ml/settings/settingstest/settingstest.go",
 	"internal/platform/environment.go",

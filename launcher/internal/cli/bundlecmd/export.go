@@ -40,6 +40,10 @@ checkpoint always produces the same bytes.`,
 			} else if err != nil {
 				return cli.Refuse("export", fmt.Errorf("%s: %w", path, err))
 			}
+			if version == 0 {
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s was not exported, because %s is true\n", path, control.BenchmarkVariable)
+				return err
+			}
 			was := "was exported to"
 			if !added {
 				was = "was already exported to"

@@ -16,7 +16,8 @@ import (
 // the other options still apply. The solver's moments and counters are exposed as tensors, so they are sent to
 // joining ranks and saved in checkpoints.
 //
-// The gradients are averages over the global batch: don't set gorgonia.WithBatchSize.
+// The solver receives the gradient of the global batch's loss, and gorgonia.WithBatchSize divides it as in a gorgonia
+// program. The option suits a summed loss. A mean, or one loss per row, is already averaged.
 func Solver(s G.Solver) worker.Optimizer { return &solver{solver: s} }
 
 type solver struct {
@@ -39,8 +40,6 @@ func open(s G.Solver) (*inside.Solver, error) {
 			"AdamSolver or AdamW, or keep your own training loop with package dist", s)
 	case err != nil:
 		return nil, err
-	case opened.Option("batch") > 1:
-		return nil, fmt.Errorf("solver %T was created with WithBatchSize(%v): gradients are already averaged, so remove the option", s, opened.Option("batch"))
 	case opened.Params() > 0:
 		return nil, fmt.Errorf("solver %T has been used before: give each job a new one", s)
 	}

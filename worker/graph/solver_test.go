@@ -19,6 +19,10 @@ var supported = map[string]func() G.Solver{
 	"rmsprop":  func() G.Solver { return G.NewRMSPropSolver(G.WithRho(0.9)) },
 	"adagrad":  func() G.Solver { return G.NewAdaGradSolver() },
 	"adam":     func() G.Solver { return G.NewAdamSolver(G.WithBeta1(0.8), G.WithL2Reg(0.001)) },
+
+	"vanilla with a batch size":  func() G.Solver { return G.NewVanillaSolver(G.WithBatchSize(100)) },
+	"momentum with a batch size": func() G.Solver { return G.NewMomentum(G.WithBatchSize(100)) },
+	"adam with a batch size":     func() G.Solver { return G.NewAdamSolver(G.WithBatchSize(100)) },
 }
 
 // tensors of several shapes, a scalar among them, keyed by seed.
@@ -160,7 +164,6 @@ func TestSolverRefuses(t *testing.T) {
 	for want, s := range map[string]G.Solver{
 		"not supported":    &G.BarzilaiBorweinSolver{},
 		"velocity":         G.NewMomentum(G.WithL2Reg(0.1)),
-		"WithBatchSize":    G.NewVanillaSolver(G.WithBatchSize(64)),
 		"been used before": used,
 	} {
 		if _, err := Solver(s).Init(randomTensors(1)); err == nil || !strings.Contains(err.Error(), want) {

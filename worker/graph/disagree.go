@@ -13,9 +13,9 @@ import (
 // unreliableOps lists the operators for which gorgonia computes wrong values with some shapes or arguments.
 var unreliableOps = []string{"sumOp", "maxOp", "byIndicesOp", "maxPoolOp", "avgPoolOp", "sparsemaxOp"}
 
-// checkAgreement returns an error if gorgonia and gorun compute different values for n. Weights trained on
-// gorgonia's VM fit gorgonia's values, so the exported model would differ from the trained model.
-func checkAgreement(n *G.Node) error {
+// checkAgreement returns an error if gorgonia's values for n are not scale times gorun's values for exported.
+// Weights trained on gorgonia's VM fit gorgonia's values, so the exported model would differ from the trained model.
+func checkAgreement(n, exported *G.Node, scale float32) error {
 	if !slices.Contains(unreliableOps, typeOf(n)) {
 		return nil
 	}
@@ -30,9 +30,12 @@ func checkAgreement(n *G.Node) error {
 			operands[i].Data[j] = float32((j*j + j/3 + 1) % period)
 		}
 	}
-	want, err := evaluateRule(n, operands)
+	want, err := evaluateRule(exported, operands)
 	if err != nil {
 		return err
+	}
+	for i := range want {
+		want[i] *= scale
 	}
 	got, ran := evaluateOnGorgonia(n, operands)
 	same := func(a, b float32) bool { return max(a-b, b-a) <= 1e-4*max(1, b) }

@@ -8,7 +8,8 @@ import (
 	"gorgonia.org/tensor"
 )
 
-// A graph that was trained on gorgonia's machine is not exported if that machine computes it wrongly.
+// A graph that was trained on gorgonia's machine is not exported if that machine computes it wrongly, unless the
+// export reproduces its values.
 func TestBetweenRefusesWhatGorgoniaComputesWrongly(t *testing.T) {
 	type pool = func(*G.Node, tensor.Shape, []int, []int) (*G.Node, error)
 	pooled := func(f pool, pad ...int) func(*G.Node) (*G.Node, error) {
@@ -18,8 +19,8 @@ func TestBetweenRefusesWhatGorgoniaComputesWrongly(t *testing.T) {
 		build   func(x *G.Node) (*G.Node, error)
 		refused string
 	}{
-		{pooled(G.AveragePool2D, 0, 0), "G.AveragePool2D"},
-		{pooled(G.MaxPool2D, 0, 1, 1, 0), "G.MaxPool2D"},
+		{pooled(G.AveragePool2D, 0, 0), ""},
+		{pooled(G.MaxPool2D, 0, 1, 1, 0), ""},
 		{pooled(G.MaxPool2D, 1, 1), ""},
 		{func(x *G.Node) (*G.Node, error) { return G.Mean(x, 2) }, "G.Sum or G.Mean"},
 		{func(x *G.Node) (*G.Node, error) { return G.Mean(x, 3) }, ""},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"log"
 	"slices"
 	"strconv"
 
@@ -23,7 +24,7 @@ import (
 //
 // Every leaf that is not an input is a weight, and is read when the model is saved. The graph is not
 // modified, and must not be running at that time. Float64 becomes float32, Dropout is left out, and
-// BatchNorm uses its running statistics.
+// BatchNorm uses its running statistics, or those of its last pass if gorgonia has reset them since.
 //
 // The model takes any number of rows if each row of the outputs depends only on the same row of the inputs.
 // A weight with one value per row of the batch is then repeated: row r uses its row r modulo the batch size.
@@ -37,12 +38,16 @@ func Between(inputs, outputs G.Nodes) *Subgraph {
 	return &Subgraph{slices.Clone(inputs), slices.Clone(outputs)}
 }
 
-// Weights returns copies of the weights that the outputs depend on.
+// Weights returns copies of the weights that the outputs depend on. It logs a warning if gorgonia may have changed
+// the model against the intent of the program, in a way that cannot be undone.
 func (s *Subgraph) Weights() (weights []checkpoint.Tensor, err error) {
 	err = withGorgonia(func() error {
 		c, err := s.copy()
 		if err != nil {
 			return err
+		}
+		for _, text := range c.warnings {
+			log.Print("warning: ", text)
 		}
 		for _, w := range c.weights {
 			weights = append(weights, checkpoint.Tensor{Name: w.name, Shape: w.node.Shape(), Data: kernels.Of(c.memory[w.node])})
@@ -72,6 +77,25 @@ type inference struct {
 	copies                   map[*G.Node]*G.Node
 	memory                   map[*G.Node][]float32 // of all leaves
 	inputs, weights, outputs []named
+	warnings                 []string
+}
+
+func (c *inference) warn(text string) {
+	if !slices.Contains(c.warnings, text) {
+		c.warnings = append(c.warnings, text)
+	}
+}
+
+// holdsLogSoftmax reports whether the elements of n are results of a log-softmax, possibly rearranged. G.Log(p) turns
+// the softmax p itself into such a node, and leaves nothing that tells it from the result of G.LogSoftMax.
+func holdsLogSoftmax(n *G.Node) bool {
+	switch typeOf(n) {
+	case "softmaxOp":
+		return softmaxOf(stockNode{n}).Log
+	case "reshapeOp", "transposeOp", "sliceOp", "concatOp", "byIndicesOp", "maxOp":
+		return slices.ContainsFunc(childrenOf(n), holdsLogSoftmax)
+	}
+	return false
 }
 
 func (s *Subgraph) copy() (*inference, error) {
@@ -86,10 +110,14 @@ func (s *Subgraph) copy() (*inference, error) {
 		c.copies[n] = c.leaf(typeFor(n), n.Shape(), make([]float32, n.Shape().TotalSize()))
 		c.inputs = append(c.inputs, named{givenName(n), c.copies[n]})
 	}
-	for _, n := range s.outputs {
+	for i, n := range s.outputs {
 		out, err := c.node(n)
 		if err != nil {
 			return nil, err
+		}
+		if holdsLogSoftmax(out) {
+			c.warn(fmt.Sprintf("output %d of the exported model holds log-probabilities. gorgonia turns p = G.SoftMax(x) itself "+
+				"into logarithms when the loss calls G.Log(p): to serve probabilities, export G.Must(G.Exp(p))", i))
 		}
 		name := ""
 		if len(s.outputs) > 1 {
@@ -116,7 +144,7 @@ func (c *inference) node(n *G.Node) (_ *G.Node, err error) {
 		}
 	}
 	var made *G.Node
-	switch norm, isNorm := n.Op().(*G.BatchNormOp); {
+	switch {
 	case typeOf(n) == "randomOp":
 		return nil, errors.New("the outputs depend on a random node, which an exported model can't have: list it among the inputs")
 	case len(operands) == 0:
@@ -125,10 +153,12 @@ func (c *inference) node(n *G.Node) (_ *G.Node, err error) {
 		made = operands[0]
 	case typeOf(n) == "dropoutOp": // kept, so that gorgonia merges no nodes that were distinct
 		made, err = Apply(op.Dropout{P: 0.5, Layer: strconv.FormatInt(n.ID(), 10)}, operands...)
-	case isNorm:
-		made, err = c.batchNorm(norm, stockNode{n}.field("epsilon").Float(), operands[0])
+	case typeOf(n) == "maxPoolOp" || typeOf(n) == "avgPoolOp":
+		made, err = c.pool(n, operands[0])
+	case typeOf(n) == "BatchNormOp":
+		made, err = c.batchNorm(stockNode{n}, operands[0])
 	default:
-		err = checkAgreement(n)
+		err = checkAgreement(n, n, 1)
 		made = G.NewUniqueNode(G.WithType(typeFor(n)), G.WithOp(n.Op()), G.WithChildren(operands),
 			G.In(c.graph), G.WithShape(n.Shape()...))
 	}
@@ -186,21 +216,24 @@ func (c *inference) leaf(t hm.Type, shape tensor.Shape, data []float32) *G.Node 
 
 // batchNorm normalizes x with the running statistics of norm. It applies no scale or bias, because G.BatchNorm
 // creates separate nodes for those.
-func (c *inference) batchNorm(norm *G.BatchNormOp, epsilon float64, x *G.Node) (*G.Node, error) {
+func (c *inference) batchNorm(norm stockNode, x *G.Node) (*G.Node, error) {
 	filled := func(v float32, shape ...int) *G.Node {
 		t := G.TensorType{Dims: len(shape), Of: tensor.Float32}
 		return c.leaf(t, shape, slices.Repeat([]float32{v}, op.Shape(shape).Size()))
 	}
 	rows, channels := x.Shape()[0], x.Shape()[1]
 	operands := G.Nodes{x, filled(1, rows), filled(0, 3, channels), filled(1, channels), filled(0, channels)}
-	mean, variance := norm.Stats()
-	for i, v := range []tensor.Tensor{mean, variance} {
+	mean, variance, err := c.statistics(norm)
+	if err != nil {
+		return nil, err
+	}
+	for i, v := range [][]float32{mean, variance} {
 		name := []string{"batchnorm.running_mean", "batchnorm.running_var"}[i]
-		w, err := c.weight(name, G.TensorType{Dims: 1, Of: tensor.Float32}, tensor.Shape{channels}, v)
+		w, err := c.weight(name, G.TensorType{Dims: 1, Of: tensor.Float32}, tensor.Shape{channels}, dense(tensor.Shape{channels}, v))
 		if err != nil {
 			return nil, err
 		}
 		operands = append(operands, w)
 	}
-	return Apply(op.BatchNorm{Eps: max(float32(epsilon), 1e-30)}, operands...) // 0 would select the default
+	return Apply(op.BatchNorm{Eps: max(float32(norm.field("epsilon").Float()), 1e-30)}, operands...) // 0 would select the default
 }

@@ -56,6 +56,20 @@ func (s *Session) FixRanks(fixed bool) error {
 	return nil
 }
 
+// FixSize declares that the program depends on the current number of ranks, for example because each rank has loaded
+// a shard of the data. From then on the job still replaces lost ranks, but declines to be resized.
+func (s *Session) FixSize() error {
+	if !s.p.elastic {
+		return nil
+	}
+	self := s.p.self
+	self.Fixed, self.FixedSize = s.p.fixed, true
+	if err := s.p.job.Register(s.ctx, self); err != nil {
+		return s.fail(fmt.Errorf("registering that the job's size is fixed: %w", err))
+	}
+	return nil
+}
+
 // SaveHeld writes rank 0's latest snapshot of a [Foreign] state as a checkpoint, if checkpoints are enabled. If the
 // ranks have private state, it writes the newest step of which they hold all parts. It is collective, and returns
 // when the checkpoint is durable.

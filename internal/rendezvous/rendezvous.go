@@ -21,6 +21,8 @@ type Member struct {
 	// Fixed means that the member's program cannot continue with a different set of ranks. The member registers
 	// again if this changes.
 	Fixed bool `json:"fixed,omitempty"`
+	// FixedSize means that the member's program can continue with other ranks, but not with another number of them.
+	FixedSize bool `json:"fixed_size,omitempty"`
 	// Gang means that the member's program manages its own training state, and registers only to report its steps.
 	// The launcher handles failures, stops and restarts as for a program that does not use the worker API.
 	Gang bool `json:"gang,omitempty"`

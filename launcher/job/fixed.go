@@ -3,6 +3,8 @@ package job
 import (
 	"errors"
 	"fmt"
+
+	"github.com/gorun-ml/gorun/launcher/words"
 )
 
 // errSameRanks is wrapped by the errors for resizing or draining a job whose program doesn't allow it.
@@ -27,4 +29,23 @@ func (j *Job) fixed() bool {
 		}
 	}
 	return false
+}
+
+// errFixedSize is the error for resizing a job whose program has called Session.FixSize.
+var errFixedSize = errors.New("the program has divided its data among the current ranks: stop the job, and resume it with another -np")
+
+// fixSize keeps the job at its current number of ranks from now on.
+func (j *Job) fixSize() {
+	np := len(j.gen.Members)
+	if j.sizeFixed || np == 0 || j.gen.Emergency {
+		return
+	}
+	if j.NP != np || j.elastic() && j.MinNP != j.top {
+		j.note("the program has divided its data among %s: the job keeps that size", words.Plural(np, "rank"))
+	}
+	j.sizeFixed, j.NP, j.top = true, np, np
+	if j.elastic() {
+		j.MinNP = np
+	}
+	j.trim()
 }

@@ -97,3 +97,15 @@ func TestAGangExitsUndisturbedAtMaxSteps(t *testing.T) {
 	p := counting(t)
 	p.tell(Failed{control.Failure{Member: "0.1", Generation: 1, Kind: control.KindMaxSteps, Step: 5}}).want()
 }
+
+func TestFixedSizeDeclinesResize(t *testing.T) {
+	fixSize := Registered{rendezvous.Member{ID: "0.1", FixedSize: true}}
+	if err := started(t, nil).tell(fixSize).job.MayResize(2); !errors.Is(err, errFixedSize) {
+		t.Errorf("resize: %v, want %v", err, errFixedSize)
+	}
+	p := elastic(t, nil).tell(fixSize)
+	p.wantNote("the job keeps that size")
+	if got, np := p.job.policy(), len(p.job.gen.Members); got.Min != np || got.Max != np {
+		t.Errorf("an elastic job may have %d to %d ranks, want %d", got.Min, got.Max, np)
+	}
+}

@@ -52,8 +52,9 @@ type Job struct {
 
 	counted time.Time // when the first rank of this gang attempt registered to report steps; zero if none has
 
-	keeps    bool                // ranks keep their numbers; see kept.go
-	numbered []rendezvous.Member // members of the newest generation that is not an emergency generation
+	keeps     bool                // ranks keep their numbers; see kept.go
+	sizeFixed bool                // the program depends on the number of ranks
+	numbered  []rendezvous.Member // members of the newest generation that is not an emergency generation
 
 	attempt    int      // a gang's attempt number, from 1
 	gangHosts  []string // the host of each rank in that attempt

@@ -34,6 +34,8 @@ func (j *Job) MayResize(np int) error {
 		return errFixed
 	case j.keeps:
 		return errKept
+	case j.sizeFixed:
+		return errFixedSize
 	case np < j.least():
 		return fmt.Errorf("%s: one replica of the model takes %d ranks (Split × Stages): ask for %[2]d or more", words.Plural(np, "rank"), j.least())
 	case known && np+j.Spares > total && !j.Oversubscribe && !j.Joins:

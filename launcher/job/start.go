@@ -80,7 +80,10 @@ func (j *Job) register(m rendezvous.Member, now time.Time) {
 	if c.registered {
 		m.Slot, m.PID = c.slot, c.record.PID
 		c.fixed, c.record = m.Fixed, m
-		c.record.Fixed = false
+		c.record.Fixed, c.record.FixedSize = false, false
+		if m.FixedSize {
+			j.fixSize()
+		}
 		j.needs(m.Least)
 		return
 	}

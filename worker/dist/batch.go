@@ -6,14 +6,14 @@ import "math/rand/v2"
 type Batch struct {
 	// Start and End delimit the samples: Start <= i < End. Every batch has the full size.
 	Start, End int
-	// Epoch counts from 0 in each loop, and Step from 0 through all loops. Both are the same on all ranks.
+	// Epoch counts from 0 in each loop, and Step from 0 through all loops. Both are the same on all ranks. They are
+	// 0 in a validation batch.
 	Epoch, Step int
 	// Rand is a generator whose seed depends only on the epoch and the batch. It yields the same noise when a step
 	// is repeated, even on a different rank.
 	Rand *rand.Rand
-	// Discarded reports whether this pass through the loop's body leaves the weights unchanged. That is the case in
-	// the trial pass that compares the ranks' data, and on a rank that has no batch in the epoch's last step. In
-	// both cases the rank receives rank 0's batch.
+	// Discarded reports whether this batch has no effect on the weights. That is the case on a rank that has no batch
+	// left in the epoch, and when the body is repeated for a completed step (see Job.Replaying).
 	Discarded bool
 
 	order *order
@@ -36,26 +36,16 @@ type order struct {
 	samples []int
 }
 
-// batches returns the number of batches in an epoch.
-func (p progress) batches() int { return p.Samples / p.BatchSize }
-
-// busy returns the number of ranks that have a batch in the next step.
-func (p progress) busy(ranks int) int { return min(ranks, p.batches()-p.Batch) }
-
-// advance returns the training position after one more step on the given number of ranks.
-func (p progress) advance(ranks int) progress {
-	p.Step, p.Ranks = p.Step+1, ranks
-	p.Batch += p.busy(ranks)
-	if p.Batch == p.batches() {
-		p.Epoch, p.Batch = p.Epoch+1, 0
-	}
-	return p
+// newBatch returns the batch with the given index and size in an epoch's order, and seeds the dropout masks for it.
+// id distinguishes the batch from all others of the epoch.
+func (j *Job) newBatch(index, size int, o *order, id int) Batch {
+	key := batchKey(o.epoch, id)
+	j.state.seed(key)
+	return Batch{Start: index * size, End: (index + 1) * size, Rand: rand.New(rand.NewPCG(key, 0)), order: o}
 }
 
-// key returns the seed for the random numbers of the batch with the given index in the current epoch.
-func (p progress) key(index int) uint64 {
-	return mix(mix(uint64(p.EpochsBefore+p.Epoch)) + uint64(index))
-}
+// batchKey returns the seed for the random numbers of a batch.
+func batchKey(epoch, id int) uint64 { return mix(mix(uint64(epoch)) + uint64(id)) }
 
 // mix is the output function of SplitMix64. It turns consecutive numbers into unrelated seeds.
 func mix(x uint64) uint64 {
@@ -64,5 +54,3 @@ func mix(x uint64) uint64 {
 	x = (x ^ x>>27) * 0x94d049bb133111eb
 	return x ^ x>>31
 }
-
-func ceilDiv(a, b int) int { return (a + b - 1) / b }

@@ -6,26 +6,23 @@ import (
 	"github.com/gorun-ml/gorun/internal/control/currentjob"
 )
 
-// registerForExport makes j the job that export.Save consults in this process.
-func (j *Job) registerForExport() {
-	var mu sync.Mutex // several goroutines may save models
-	currentjob.Register(func() currentjob.Status {
-		mu.Lock()
-		defer mu.Unlock()
-		return j.exportStatus()
-	})
+// exportCache holds the last result of Job.exportStatus, which remains valid once the job has ended.
+type exportCache struct {
+	mu     sync.Mutex
+	status currentjob.Status
 }
 
-// exportStatus describes the job for export.Save. It never joins the job, which would wait for the other ranks.
-func (j *Job) exportStatus() (status currentjob.Status) {
-	if j.closed || !j.link.joined {
-		return status
+// exportStatus describes the job for export.Save. It may be called from any goroutine. It never joins the job, which
+// would wait for the other ranks.
+func (j *Job) exportStatus() currentjob.Status {
+	e := &j.export
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if j.link.joined.Load() {
+		_, _ = j.link.try(func(s session) error {
+			e.status = currentjob.Status{Provenance: s.Provenance(), Benchmark: s.Benchmark(), Replaying: j.behind.Load()}
+			return nil
+		})
 	}
-	var reader sync.WaitGroup
-	reader.Go(func() { // link.read ends its goroutine if the job ends in the meantime
-		j.link.read(func(s session) { status.Provenance, status.Benchmark = s.Provenance(), s.Benchmark() })
-		status.Replaying = j.Replaying()
-	})
-	reader.Wait()
-	return status
+	return e.status
 }

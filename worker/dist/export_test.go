@@ -20,7 +20,7 @@ func exporting(t *testing.T, saved *[]map[string]string, program func(job *Job, 
 	t.Cleanup(func() { currentjob.Register(nil) })
 	dir := filepath.Join(t.TempDir(), "model")
 	return ranks(1, func(job *Job, _ int) []float64 {
-		job.registerForExport()
+		currentjob.Register(job.exportStatus)
 		var net export.Source
 		m := newRegression(G.Float64, batch, 1, func(m *regression, h *G.Node) *G.Node {
 			net = graph.Between(G.Nodes{m.x}, G.Nodes{h})
@@ -97,7 +97,7 @@ func TestExportBeforeJoiningAndAfterClose(t *testing.T) {
 		job.Close()
 		save()
 	}).must(t)
-	if len(saved) != 2 {
-		t.Errorf("%d versions, want 2", len(saved))
+	if len(saved) != 2 || saved[1]["steps"] != "6" {
+		t.Errorf("got the versions %v, want two, the second after 6 steps", saved)
 	}
 }

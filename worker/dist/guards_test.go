@@ -219,7 +219,7 @@ func TestRefusals(t *testing.T) {
 		},
 		"job.Loss got a *tensor.Dense that is not a scalar": during(func(job *Job, m *regression, _ Batch) { job.Loss(m.x.Value()) }),
 		"job.Solver was called inside a loop":               during(func(job *Job, m *regression, _ Batch) { job.Solver(adam(), m.learnables) }),
-		"solver.Step was called outside a loop": func(job *Job, _ int) []float64 {
+		"solver.Step: no learnable has a gradient": func(job *Job, _ int) []float64 {
 			m := newRegression(G.Float64, batch, 1, nil)
 			m.step(job.Solver(adam(), m.learnables))
 			return nil
@@ -242,6 +242,24 @@ func TestRefusals(t *testing.T) {
 			for _, b := range job.Batches(samples, batch, 1) {
 				m.backward(b.Start, sample)
 				locked(func() { m.step(unwrapped) })
+			}
+			return nil
+		},
+		"job.Mean was called inside a loop over job.Validation": func(job *Job, _ int) []float64 {
+			for range job.Validation(samples, batch) {
+				job.Mean("loss", 1, 1)
+			}
+			return nil
+		},
+		"while another rank calls it for something else": func(job *Job, _ int) []float64 {
+			return []float64{job.Mean([]string{"loss", "accuracy"}[job.Rank()], 1, 1)}
+		},
+		"job.Broadcast got a int: want a pointer": func(job *Job, _ int) []float64 {
+			job.Broadcast(1)
+			return nil
+		},
+		"if each rank has its own samples, loop over job.Shard": func(job *Job, _ int) []float64 {
+			for range job.Batches(samples+job.Rank(), batch, 1) {
 			}
 			return nil
 		},

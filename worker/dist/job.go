@@ -17,8 +17,8 @@
 // original program. See docs/guides/porting.md for a guide.
 //
 // A step is one pass through the loop's body on every rank, each with a different batch. After each step the
-// job takes a snapshot of the weights and the solvers' state. When a rank is lost, all ranks return to the
-// newest snapshot, the replacement receives it, and the interrupted step runs again.
+// job takes a snapshot of the weights and the solvers' state. When a rank is lost, the others wait
+// in their next call until its replacement has received the snapshot and caught up.
 //
 // If the job cannot continue, or is stopped, the process exits with gorun's exit status for that cause, without
 // running deferred functions. A Job must be used from a single goroutine.
@@ -30,11 +30,16 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync/atomic"
 
+	"github.com/gorun-ml/gorun/internal/control/currentjob"
 	"github.com/gorun-ml/gorun/worker"
 )
 
 const useTheSolver = "call Step on the solver that job.Solver returns"
+
+var errRank0Lost = errors.New("rank 0 was lost after a loop and not replaced, so its work there, such as saving the model, " +
+	"may be incomplete: run the job again, with --resume if it keeps checkpoints")
 
 // A Job is this process's handle on a training job.
 type Job struct {
@@ -46,29 +51,43 @@ type Job struct {
 	state    state    // the program's live memory
 	snapshot snapshot // the state after the last completed step
 
-	rank, size int
-	loops      int   // calls of Batches so far
-	loop       *loop // nil outside a loop's body
-	checked    check // the last check of the ranks' data
-	untracked  untracked
-	abandoned  error // set if this rank has left a loop that other ranks are still in
-	notes      []string
-	printed    int // number of notes already printed
-	closed     bool
+	joined            bool
+	rank, size        int
+	fixedSize         int   // the world size that the program's shards depend on, or 0
+	loops             int   // loops so far
+	loop              *loop // nil outside a loop's body
+	validating        bool  // in a loop over Validation
+	cursor            int   // the index in the journal of the next collective call
+	implicitVariables int   // if the last loop was an implicit one: the number of variables that it had
+
+	behind          atomic.Bool // the job has started a later loop than this process
+	guardsReplay    bool        // the program has called Replaying
+	replayedAsRank0 bool        // Rank has returned 0 between completed loops
+	recorded        []result    // while replaying: the results that the program has not asked for yet
+	scalars         scalars     // while replaying: the values at the end of the last loop
+
+	checks    map[dataset]check
+	untracked untracked
+	abandoned error    // set if this rank has left a loop that other ranks are still in
+	metrics   []metric // for forwardMetrics
+	export    exportCache
+	notes     []string
+	printed   int // number of notes already printed
+	closed    bool
 }
 
 // Init returns the job that this process was started for. The process joins the other ranks in the first
-// call of Batches, Rank or Size, so it can load its data before that.
+// call that needs them, such as Batches or Rank, so it can load its data before that.
 func Init() *Job {
 	j := start(worker.Background, os.Exit)
-	j.registerForExport()
+	currentjob.Register(j.exportStatus)
 	return j
 }
 
 // start implements Init. It takes worker.Background and os.Exit as arguments, so that tests can replace them.
 func start(background func(func(context.Context) error) int, exit func(status int)) *Job {
-	j := &Job{}
-	j.snapshot.live, j.snapshot.role = &j.state, noRole
+	j := &Job{scalars: scalars{}, checks: map[dataset]check{}}
+	j.snapshot.live, j.snapshot.roster.rank = &j.state, noRank
 	j.link = newLink(&j.snapshot, background, exit)
 	return j
 }
@@ -93,10 +112,11 @@ func (j *Job) Close() {
 		j.link.abort(j.abandoned)
 		return
 	}
-	if j.Replaying() {
+	if j.replaying() {
 		j.refuse("the job has reached loop %d over job.Batches, but this program exits after loop %d: "+
-			"resume with the same program and flags, or start without --resume", j.snapshotProgress().Loop, j.loops)
+			"pass the values that early stopping depends on through job.Mean, and resume with the same program and flags", j.snapshotProgress().Loop, j.loops)
 	}
+	j.exportStatus() // for models that are saved after Close
 	status := j.link.finish(j.meetToClose)
 	if status != 0 && j.abandoned == nil {
 		j.link.exit(status)
@@ -105,47 +125,92 @@ func (j *Job) Close() {
 
 // meetToClose waits until all ranks have called Close. It is collective.
 func (j *Job) meetToClose(s session) error {
-	if err := j.meetOutside(s, callClose); err != nil || j.abandoned != nil {
+	if _, err := j.meet(s, signal{call: call{Kind: callClose}}); err != nil || j.abandoned != nil {
 		return cmp.Or(err, j.abandoned)
 	}
 	if p := j.snapshot.progress; p.Step > 0 && p.Updates == 0 && p.Ranks > 1 {
 		return worker.BadInput(errors.New("no gradients were averaged, so each rank has trained a different model: " + useTheSolver))
 	}
-	if j.snapshot.leaderLost {
-		return errors.New("rank 0 was lost after the last loop and not replaced, so its final work, such as saving the model, " +
-			"may be incomplete: run the job again, with --resume if it keeps checkpoints")
+	if j.snapshot.roster.present[0] != 0 {
+		return errRank0Lost
+	}
+	if j.snapshot.progress.Implicit {
+		return s.SaveHeld()
 	}
 	return nil
 }
 
-// Rank returns this process's rank, counted from 0. Inside a loop it can change between steps, when a rank is lost
-// or the job is resized. Outside a loop it is stable, and a replacement process inherits the rank of the lost
-// process. Code under "if job.Rank() == 0" therefore runs even if rank 0 is lost in the meantime.
+// Rank returns this process's rank, counted from 0. It changes only between steps, and only if the job shrinks. A
+// replacement process inherits the rank of the lost process and repeats its unfinished work, so code under
+// "if job.Rank() == 0" runs even if rank 0 is lost in the meantime.
 func (j *Job) Rank() int {
-	j.locate()
+	j.join()
+	if j.rank == 0 && j.loops > 0 && j.loop == nil && j.behind.Load() {
+		j.replayedAsRank0 = true
+	}
 	return j.rank
 }
 
-// Size returns the world size. It changes when the job is resized.
+// Size returns the world size. It changes between steps when the job is resized.
+//
+// While a process that joins a running job is Replaying, it gets the size that the others got at the same point,
+// even if its own rank is not below that. A batch size or a learning rate that is derived from Size is therefore the same
+// on all ranks. That does not apply if SkipDataCheck is set.
 func (j *Job) Size() int {
-	j.locate()
+	j.join()
 	return j.size
 }
 
-// locate refreshes j.rank and j.size when the program is outside a loop over Batches. Inside such a loop, they keep
-// the values of the current step.
-func (j *Job) locate() {
-	if j.loop == nil && !j.closed {
-		j.link.read(func(s session) { j.rank, j.size = j.snapshot.role, s.Size() })
+// join joins the other ranks, if this process has not done so yet.
+func (j *Job) join() {
+	if j.joined || j.closed {
+		return
 	}
+	j.joined = true
+	j.link.read(func(s session) {
+		if j.snapshot.progress.Loop > 0 {
+			j.behind.Store(true)
+			j.recorded = j.replayFrom(s, 0).Results
+		} else {
+			j.attach(s)
+		}
+	})
 }
 
-// Replaying reports whether this process is catching up: the job has already started a later loop over Batches than
-// this process has. A replacement rank or a resumed job runs the program from the top. Completed loops yield no
-// batches, but the code between them runs again, with the newest weights. Use Replaying to skip evaluations and
-// saves there.
+// replayFrom sets the rank and the world size for the code after a completed loop, and returns that loop's record.
+func (j *Job) replayFrom(s session, loop int) loopRecord {
+	sn := &j.snapshot
+	j.rank, j.size = sn.roster.rank, sn.roster.sizeAfter(loop)
+	if sn.progress.OwnData {
+		j.size = s.Size()
+	}
+	return sn.history.records[loop]
+}
+
+// Replaying reports whether this process is repeating code that the job has already run. A replacement rank or a
+// resumed job runs the program from the top. Completed loops yield at most one discarded batch, but the code between
+// them runs again, with the newest weights. Use Replaying to skip saves and expensive evaluations there. It is also
+// true in a trial pass, and false until the process has joined the job.
 func (j *Job) Replaying() bool {
-	return j.loop == nil && !j.closed && j.link.joined && j.snapshotProgress().Loop > j.loops
+	j.guardsReplay = true
+	return j.replaying()
+}
+
+func (j *Job) replaying() bool {
+	return !j.closed && (j.behind.Load() || j.loop != nil && j.loop.pass.repeated)
+}
+
+// checkCollective fails the job if the program may not make the named collective call here.
+func (j *Job) checkCollective(name string) {
+	switch {
+	case j.closed:
+		panic("dist: " + name + " was called after job.Close")
+	case j.abandoned != nil:
+		j.link.fail(j.abandoned)
+	case j.validating:
+		j.refuse("%s was called inside a loop over job.Validation, whose length differs between ranks: "+
+			"sum the values in the loop, and call job.Mean after it", name)
+	}
 }
 
 func (j *Job) snapshotProgress() (p progress) {

@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"sync/atomic"
 
+	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/worker"
 )
@@ -17,18 +18,20 @@ import (
 // Only the worker's goroutine uses the session and the snapshot. It uses the program's memory only inside f,
 // while the program waits. So ranks recover, and save emergency checkpoints, even while the program computes.
 type link struct {
-	requests chan request
-	ended    chan struct{} // closed when worker.Run has returned
-	joined   bool          // the program has made a request, which joins the job
-	closing  atomic.Bool   // the program decides how the process ends
-	status   int
-	exit     func(status int)
+	requests   chan request
+	ended      chan struct{} // closed when worker.Run has returned
+	joined     atomic.Bool   // the program has made a request, which joins the job
+	closing    atomic.Bool   // the program decides how the process ends
+	generation atomic.Uint64 // of the newest session
+	status     int
+	exit       func(status int)
 }
 
 // session is this rank's worker.Session, with its context, for one generation (a period with fixed membership).
 type session struct {
 	*worker.Session
-	ctx context.Context
+	ctx  context.Context
+	comm *collective.Comm // in the order of the program's ranks
 }
 
 // request is a function that the user's program sends to the goroutine of worker.Run. If it returns an error, the
@@ -64,9 +67,17 @@ func (l *link) run(ctx context.Context, snap *snapshot) error {
 		return nil
 	}
 	return worker.Run(ctx, &worker.State{Foreign: snap}, func(ctx context.Context, s *worker.Session) error {
-		if err := snap.synchronize(s); err != nil {
+		comm, err := snap.synchronize(s)
+		if err != nil {
 			return err
 		}
+		if comm != s.Comm() {
+			defer comm.Close()
+		}
+		if err := snap.saveEnded(s); err != nil { // in case the last generation was interrupted while it saved
+			return err
+		}
+		l.generation.Store(s.Generation())
 		for {
 			if next == nil {
 				select {
@@ -76,7 +87,7 @@ func (l *link) run(ctx context.Context, snap *snapshot) error {
 					return context.Cause(ctx)
 				}
 			}
-			err := next.run(session{s, ctx})
+			err := next.run(session{s, ctx, comm})
 			if next.done == nil {
 				return err
 			}
@@ -92,7 +103,7 @@ func (l *link) run(ctx context.Context, snap *snapshot) error {
 // try runs f on the goroutine of worker.Run, and returns f's error. If no session is active, f runs in the next
 // one. The result alive is false if worker.Run returned before f finished.
 func (l *link) try(f func(session) error) (alive bool, err error) {
-	l.joined = true
+	l.joined.Store(true)
 	r := request{f, make(chan error, 1)}
 	select {
 	case l.requests <- r:
@@ -120,6 +131,12 @@ func (l *link) do(f func(session) error) bool {
 	return err == nil
 }
 
+// retry calls do until f succeeds. It ends when the job does, because each failure ends a generation.
+func (l *link) retry(f func(session) error) {
+	for !l.do(f) {
+	}
+}
+
 // read runs f on the goroutine of worker.Run, the only goroutine that may use the session and the snapshot of the
 // training state. f must not communicate with other ranks.
 func (l *link) read(f func(session)) {
@@ -130,11 +147,7 @@ func (l *link) read(f func(session)) {
 }
 
 // fail ends the process with err. It does not return.
-func (l *link) fail(err error) {
-	for {
-		l.do(func(session) error { return err })
-	}
-}
+func (l *link) fail(err error) { l.retry(func(session) error { return err }) }
 
 // abort ends this rank's worker.Run with err, which reports the failure to the job. Unlike fail, it returns, and
 // leaves it to the user's program to exit.
@@ -144,7 +157,7 @@ func (l *link) abort(err error) { l.finish(func(session) error { return err }) }
 // the process's exit status.
 func (l *link) finish(last func(session) error) (status int) {
 	l.closing.Store(true)
-	if !l.joined {
+	if !l.joined.Load() {
 		last = nil
 	}
 	select {

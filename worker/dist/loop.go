@@ -1,29 +1,33 @@
 package dist
 
 import (
-	"fmt"
 	"iter"
-	"math/rand/v2"
-
-	"github.com/gorun-ml/gorun/collective/transport"
-	"github.com/gorun-ml/gorun/worker"
+	"maps"
 )
 
-// loop holds the state of one training loop, that is, one call of Job.Batches.
+// loop holds the state of one training loop.
 type loop struct {
 	job                        *Job
+	kind                       loopKind
 	number                     int // from 1
 	samples, batchSize, epochs int
 	yield                      func(int, Batch) bool
 
-	entered    bool
-	verifies   bool     // the ranks compare their data
-	generation uint64   // the generation in which the loop was last entered
-	at         progress // current position; ahead of the snapshot's while gradients accumulate
-	pass       pass
-	order      *order
-	statistics buffer
+	entered     bool
+	at          progress // current position; ahead of the snapshot's while gradients accumulate
+	accumulated bool     // the ranks have gradients from earlier passes
+	trialIn     uint64   // the generation whose ranks have agreed to compare their data now, or 0
+	pass        pass
+	order       *order
 }
+
+type loopKind int
+
+const (
+	shared   loopKind = iota // Job.Batches: the ranks divide the batches of one dataset
+	sharded                  // Job.Shard: each rank has its own samples
+	implicit                 // one call of Solver.Step outside any other loop
+)
 
 // Batches returns an iterator over this rank's batches, given the number of samples in the dataset, the per-rank
 // batch size and the number of epochs. It yields the batch's index in its epoch, which differs between ranks, and
@@ -34,196 +38,146 @@ type loop struct {
 // global batch size but not the learning rate. Every batch is still used once per epoch.
 //
 // A program may have several loops, for example one for each epoch or phase. To leave a loop early, all ranks
-// must break in the same step. The body can run more often than there are steps: see Batch.Discarded, and
-// note that an interrupted step is repeated.
+// must break in the same step. The body can run more often than there are steps: see Batch.Discarded. A step is
+// also repeated if the job loses a rank in it and continues without a replacement.
 func (j *Job) Batches(samples, size, epochs int) iter.Seq2[int, Batch] {
+	return j.iterate("job.Batches", loop{kind: shared, samples: samples, batchSize: size, epochs: epochs})
+}
+
+// Shard is like Batches for ranks that have each loaded their own part of the data. samples is the length of this
+// rank's shard, and the iterator yields all of its batches. Shards may differ in length: a rank that has run out
+// gets discarded batches until the epoch ends.
+//
+// The job replaces lost ranks, but declines to be resized. If it is resumed with other shards, it starts the current
+// epoch again.
+func (j *Job) Shard(samples, size, epochs int) iter.Seq2[int, Batch] {
+	return j.iterate("job.Shard", loop{kind: sharded, samples: samples, batchSize: size, epochs: epochs})
+}
+
+// iterate returns the iterator for a loop with the given arguments. name is the call, for errors.
+func (j *Job) iterate(name string, arguments loop) iter.Seq2[int, Batch] {
 	return func(yield func(int, Batch) bool) {
+		l := arguments
+		j.checkCollective(name)
 		switch {
-		case j.closed:
-			panic("dist: job.Batches was called after job.Close")
-		case j.abandoned != nil:
-			j.link.fail(j.abandoned)
 		case j.loop != nil:
-			j.refuse("job.Batches was called inside a loop over job.Batches: use a plain loop for evaluation")
-		case size < 1 || samples < size || epochs < 0:
-			j.refuse("job.Batches(%d samples, size %d, %d epochs): want 1 <= size <= samples, and epochs >= 0", samples, size, epochs)
+			j.refuse("%s was called inside a loop over job.Batches: use job.Validation for evaluation", name)
+		case l.batchSize < 1 || l.samples < l.batchSize || l.epochs < 0:
+			j.refuse("%s(%d samples, size %d, %d epochs): want 1 <= size <= samples, and epochs >= 0", name, l.samples, l.batchSize, l.epochs)
 		}
-		j.loops++
-		if j.loops == 1 {
+		if j.loops == 0 {
 			j.untracked.record(&j.state)
 		}
 		j.state.adoptOperators()
-		l := &loop{job: j, number: j.loops, samples: samples, batchSize: size, epochs: epochs, yield: yield}
-		j.loop = l // remains set if the body panics
+		l.yield, j.implicitVariables = yield, 0
+		j.open(&l) // j.loop remains set if the body panics
 		l.run()
 		j.loop = nil
 	}
 }
 
-// run trains until the loop ends. After each membership change (a new generation), it restores the snapshot and
-// continues from there.
+// open makes l the program's current loop.
+func (j *Job) open(l *loop) {
+	j.join()
+	if l.kind != shared && j.fixedSize == 0 {
+		j.fixedSize = j.size
+		j.link.retry(func(s session) error { return s.FixSize() })
+	}
+	j.loops++
+	l.job, l.number, j.loop = j, j.loops, l
+}
+
+// run trains until the loop ends.
 func (l *loop) run() {
-	for {
-		if !l.job.link.do(l.enter) {
-			continue
-		}
-		if l.at.Loop > l.number || l.at.loopEnded() {
-			return
-		}
-		l.pass = pass{}
-		more := l.checkData()
-		for more && !l.pass.broken && !l.at.loopEnded() {
-			if more = l.body(false); more {
-				l.do(l.endStep)
-			}
-		}
-		if !more {
-			l.leave()
-			return
-		}
-		if !l.pass.broken {
-			return
-		}
-	}
-}
-
-// do runs f, which performs collectives for the current pass through the loop's body, and reports whether it
-// succeeded. If the job's membership has changed since the loop was entered, the pass is marked broken and no
-// further collectives are attempted.
-func (l *loop) do(f func(session) error) bool {
-	if l.pass.broken {
-		return false
-	}
-	current := false
-	ok := l.job.link.do(func(s session) error {
-		if current = s.Generation() == l.generation; !current {
-			return nil
-		}
-		return f(s)
-	})
-	l.pass.broken = !ok || !current
-	return !l.pass.broken
-}
-
-// enter starts or resumes the loop: it restores the program's weights, solver state and position from the snapshot.
-// It is collective if the job has not started this loop yet.
-func (l *loop) enter(s session) error {
-	j, snap := l.job, &l.job.snapshot
-	l.generation, l.verifies, j.rank, j.size = s.Generation(), s.Verifies(), s.Rank(), s.Size()
-	if snap.progress.Loop < l.number {
-		if err := l.begin(s); err != nil {
-			return err
-		}
-	}
-	if l.entered { // a step was interrupted; a new loop keeps the gradients that the last one has left
-		j.state.discardGradients()
-	}
-	mismatch := j.state.load(snap.tensors)
-	l.at = snap.progress
-	if l.at.Loop > l.number { // the program has not yet registered the variables of later loops
-		return nil
-	}
-	if mismatch == nil && (l.at.Samples != l.samples || l.at.BatchSize != l.batchSize) {
-		mismatch = fmt.Errorf("this process has batch size %d and %d samples, but the job has batch size %d and %d samples",
-			l.batchSize, l.samples, l.at.BatchSize, l.at.Samples)
-	}
-	if mismatch != nil {
-		return disagreement{fmt.Errorf("%w: run the same program with the same flags on all ranks, and when you resume", mismatch)}
-	}
-	if j.size == 1 && j.untracked.changed() {
-		j.note("warning: some nodes that are not learnables have different values than in the run that wrote the checkpoint: " +
-			"pass frozen weights to job.Keep")
-	}
-	l.entered = true
-	l.at.Epochs = l.epochs // a resumed job may have more
-	snap.progress.Epochs = l.epochs
-	if was := l.at.Ranks; was != 0 && was != j.size && !l.at.loopEnded() {
-		s.Log("the global batch changes from %d to %d samples (%d per rank); the learning rate stays the same",
-			was*l.batchSize, j.size*l.batchSize, l.batchSize)
-	}
-	if rest := l.samples % l.batchSize; rest > 0 {
-		j.note("note: each epoch leaves out %d of %d samples, which do not fill a batch of %d", rest, l.samples, l.batchSize)
-	}
-	if batches := l.at.batches(); batches < j.size {
-		j.note("warning: an epoch has only %d batches, so %d of %d ranks are idle: use smaller batches", batches, j.size-batches, j.size)
-	}
-	j.printNotes(s)
-	return l.beginEpoch(s)
-}
-
-// beginEpoch reports the next step's epoch to the session, so that --stop-after can end the job before that epoch.
-// It is collective.
-func (l *loop) beginEpoch(s session) error {
-	if l.at.loopEnded() {
-		return nil
-	}
-	return s.BeginEpoch(l.at.EpochsBefore + l.at.Epoch + 1)
-}
-
-// begin starts a new loop over Batches: it broadcasts rank 0's current weights and solver state as the loop's first
-// snapshot. It is collective.
-func (l *loop) begin(s session) error {
-	snap := &l.job.snapshot
-	if l.entered {
-		return worker.BadInput(fmt.Errorf("the newest checkpoint is from before loop %d over job.Batches, "+
-			"and a running program cannot go back to it: start the job again with --resume", l.number))
-	}
-	before := snap.progress
-	p := progress{
-		Step: before.Step, Updates: before.Updates, Ranks: before.Ranks, EpochsBefore: before.EpochsBefore + before.Epoch + min(before.Batch, 1),
-		Loop: l.number, Samples: l.samples, BatchSize: l.batchSize, Epochs: l.epochs,
-	}
-	if err := l.job.meetOutside(s, callBegin); err != nil {
-		return err
-	}
-	var first snapshot
-	if s.Rank() == 0 {
-		first.take(p, l.job.state.tensors())
-	}
-	if err := first.broadcast(s.Comm(), 0); err != nil {
-		return err
-	}
-	snap.progress, snap.tensors = first.progress, first.tensors
-	return nil
-}
-
-// body runs the body of the user's loop once, and reports false if the program leaves the loop. If trial is set,
-// all ranks get the same batch, so that their data can be compared.
-func (l *loop) body(trial bool) bool {
-	j, at := l.job, l.at
-	index, padding := at.Batch+j.rank, j.rank >= at.busy(j.size)
-	if trial || padding {
-		index = at.Batch
-	}
-	if epoch := at.EpochsBefore + at.Epoch; l.order == nil || l.order.epoch != epoch {
-		l.order = &order{epoch: epoch, length: l.samples}
-	}
-	l.pass = pass{trial: trial, padding: padding, accumulated: l.pass.accumulating(), first: l.pass.trial && !trial}
-	j.state.seed(at.key(index))
-	return l.yield(index, Batch{
-		Start: index * l.batchSize, End: (index + 1) * l.batchSize, Epoch: at.Epoch, Step: at.Step,
-		Rand: rand.New(rand.NewPCG(at.key(index), 0)), Discarded: trial || padding, order: l.order,
-	})
-}
-
-// leave ends a loop that the program has left by break or return.
-func (l *loop) leave() {
-	j := l.job
-	if l.do(l.endEarly) {
+	if !l.enter() {
+		l.skip()
 		return
 	}
-	// The generation ended in this pass. The program cannot repeat the pass, so the loop ends at the snapshot.
-	// The other ranks may have recovered already: ending their new generation makes them synchronize with that.
-	j.link.do(func(s session) error {
-		p := &j.snapshot.progress
-		if p.Loop != l.number {
-			return nil
+	// The code after the loop may depend on what the last pass has assigned, and on where it has jumped to.
+	if last := l.at.Last; last != nil && last.Loop == l.number && (last.Left || l.at.loopEnded()) && !l.repeat(last, false) {
+		return
+	}
+	for !l.at.loopEnded() {
+		more := l.train()
+		if l.endPass(!more); !more {
+			return
 		}
-		if err := j.snapshot.Reload(); err != nil || p.Left {
-			return err
+		if !l.checkData() {
+			if !l.at.loopEnded() {
+				l.beginPass()
+				l.endPass(true)
+			}
+			return
 		}
-		s.Log("warning: the program left its loop while a rank was lost: the loop ends after step %d", p.Step)
-		p.Left = true
-		return fmt.Errorf("%w: the loop has ended during a recovery", transport.ErrAborted)
-	})
+	}
+}
+
+// skip passes over a loop that the job has left behind, and prepares the replay of the code after it. It repeats
+// the loop's last pass if that was recorded.
+func (l *loop) skip() {
+	j := l.job
+	var r loopRecord
+	j.link.read(func(s session) { r = j.replayFrom(s, l.number) })
+	if last := l.at.Last; last != nil && last.Loop == l.number {
+		r.Last = last
+	}
+	if r.Last != nil && l.kind != implicit {
+		l.repeat(r.Last, false)
+	}
+	maps.Copy(j.scalars, r.Scalars)
+	j.state.setScalars(j.scalars)
+	j.recorded = r.Results
+}
+
+// beginPass prepares the pass through the loop's body for the next step, and returns the index of its batch.
+func (l *loop) beginPass() (index int) {
+	j, at := l.job, l.at
+	index, busy := at.batchOf(j.rank, j.size)
+	l.pass = pass{padding: !busy, cursor: j.cursor, record: passRecord{
+		Loop: l.number, Step: at.Step, Epoch: at.Epoch, EpochsBefore: at.EpochsBefore, Sample: at.Batch * l.batchSize, Scalars: j.state.scalars(),
+	}}
+	if !busy && l.accumulated {
+		l.pass.gradients = j.state.saveGradients()
+	}
+	return index
+}
+
+// train runs the loop's body for the next step, and reports false if the program leaves the loop.
+func (l *loop) train() bool {
+	more := l.body(l.beginPass())
+	if p := &l.pass; p.padding && !p.stepped {
+		l.job.state.restoreGradients(p.gradients)
+	}
+	return more
+}
+
+// repeat runs the loop's body again for a completed step, without communicating, and then reloads the snapshot. It
+// reports false if the program leaves the loop. In a trial, all ranks get rank 0's batch.
+func (l *loop) repeat(r *passRecord, trial bool) bool {
+	j := l.job
+	index, batches := r.Sample/l.batchSize, l.samples/l.batchSize
+	if !trial && l.kind == shared && index+j.rank < batches {
+		index += j.rank
+	}
+	l.pass, j.recorded = pass{repeated: true, trial: trial, record: *r}, r.Results
+	j.state.setScalars(r.Scalars)
+	j.state.restoreGradients(nil)
+	more := l.body(min(index, batches-1))
+	j.link.read(func(session) { _ = j.snapshot.Reload() }) // loop.enter reports a mismatch
+	return more
+}
+
+// body calls the body of the user's loop with the batch of the given index.
+func (l *loop) body(index int) bool {
+	j, r := l.job, &l.pass.record
+	epoch, seed := r.EpochsBefore+r.Epoch, index
+	if l.order == nil || l.order.epoch != epoch {
+		l.order = &order{epoch: epoch, length: l.samples}
+	}
+	if l.kind == sharded {
+		seed = index*j.size + j.rank
+	}
+	b := j.newBatch(index, l.batchSize, l.order, seed)
+	b.Epoch, b.Step, b.Discarded = r.Epoch, r.Step, l.pass.repeated || l.pass.padding
+	return l.yield(index, b)
 }

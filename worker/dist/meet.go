@@ -3,6 +3,7 @@ package dist
 import (
 	"context"
 	"fmt"
+	"hash/crc32"
 	"time"
 
 	"github.com/gorun-ml/gorun/kernels"
@@ -12,49 +13,80 @@ import (
 // before the --stall timeout starts to apply to it.
 const outsideLoopGrace = time.Hour
 
-// IDs for the points in the user's program at which the ranks synchronize and check that all have reached the same
-// point (see Job.meet). The Step call of solver i has the ID callSolver + i.
+const sameBranches = "branch only on Batch.Step, Batch.Epoch, variables of job.Keep, and results of job.Loss, job.Mean and job.Broadcast"
+
+// call is a point in the user's program at which the ranks communicate.
+type call struct {
+	Kind callKind `json:"kind"`
+	Name string   `json:"name,omitempty"` // the name of a mean, or the type of a broadcast
+}
+
+// callKind says which function a call is. Checkpoints store these values.
+type callKind int64
+
 const (
-	callBegin = iota
+	callBegin callKind = iota
 	callEnd
 	callLeave
 	callClose
 	callLoss
-	callSolver
+	callMean
+	callBroadcast
+	callSolver // plus the solver's index
 )
 
-func callName(call int64) string {
-	if call >= callSolver {
-		return fmt.Sprintf("calls Step of solver %d", call-callSolver+1)
+func (c call) String() string {
+	if c.Kind >= callSolver {
+		return fmt.Sprintf("calls Step of solver %d", c.Kind-callSolver+1)
 	}
-	return [...]string{"starts a loop", "ends the loop's body", "leaves the loop", "calls job.Close", "calls job.Loss"}[call]
+	text := [...]string{
+		"starts a loop", "ends the loop's body", "leaves the loop", "calls job.Close", "calls job.Loss", "calls job.Mean", "calls job.Broadcast",
+	}[c.Kind]
+	if c.Name != "" {
+		text += fmt.Sprintf(" for %q", c.Name)
+	}
+	return text
 }
 
-// signal holds the values that a rank sends to the others before each collective (see Job.meet). Among them is the
-// call that the rank has reached. If only some ranks take a branch, their calls differ, and the job fails with a
-// clear error.
+func (c call) leaves() bool { return c.Kind == callLeave || c.Kind == callClose }
+
+// signal holds the values that a rank sends to the others before each collective (see Job.meet).
 type signal struct {
-	call      int64
+	call      call
 	notFinite int    // 1 + the index of the first gradient that is not finite, or 0
-	hash      uint32 // of the gradients, in the first step only
+	hash      uint32 // of the batch's data; 0 if it is not compared
+	flags     flags
 }
 
-// signals is the result of combining all ranks' signal values. It identifies a non-finite gradient and its rank, if
-// there is one, and tells whether all ranks have the same gradient hash.
+// flags holds conditions that all ranks must act on if they apply to any rank.
+type flags [6]bool
+
+const (
+	flagLeaves    = iota // the rank leaves the loop or closes the job
+	flagMetrics          // rank 0 has metrics to forward
+	flagGradients        // the rank has unapplied gradients
+	flagTrial            // the rank's data is due for a comparison
+	flagUnguarded        // rank 0 has replayed its work without asking Job.Replaying
+	flagWeights          // the rank has computed its gradients with other weights than the job's
+)
+
+// signals is the result of combining all ranks' signals.
 type signals struct {
 	notFinite, notFiniteRank int
 	sameHash                 bool
+	flags                    flags
 }
 
 // Indices into the vector that Job.meet all-reduces with max. Entries that need a minimum are stored negated.
 const (
 	highestCall = iota
 	lowestCall
-	anyLeaves
+	highestName
+	lowestName
 	highestNotFinite
 	highestHash
 	lowestHash
-	entries
+	firstFlag
 )
 
 // meet is a barrier that also checks that all ranks have reached the same call, such as Solver.Step or Job.Loss. It
@@ -64,50 +96,86 @@ const (
 // error. The user's program is then probably returning an error of its own, which is more useful to report than the
 // mismatch.
 func (j *Job) meet(s session, own signal) (signals, error) {
-	tagged := func(value int64) int64 { return value<<32 | int64(s.Rank()) } // identifies the rank that holds the maximum
-	leaves := own.call == callLeave || own.call == callClose
-	all := [entries]int64{
-		highestCall: tagged(own.call), lowestCall: -tagged(own.call),
+	defer j.startWaiting(s)()
+	tagged := func(value int64) int64 { return value<<32 | int64(j.rank) } // identifies the rank that holds the maximum
+	kind, name := tagged(int64(own.call.Kind)), int64(crc32.ChecksumIEEE([]byte(own.call.Name)))
+	all := [firstFlag + len(flags{})]int64{
+		highestCall: kind, lowestCall: -kind, highestName: name, lowestName: -name,
 		highestNotFinite: tagged(int64(own.notFinite)),
 		highestHash:      int64(own.hash), lowestHash: -int64(own.hash),
 	}
-	if leaves {
-		all[anyLeaves] = 1
+	own.flags[flagLeaves], own.flags[flagMetrics] = own.call.leaves(), len(j.metrics) > 0
+	own.flags[flagUnguarded], j.replayedAsRank0 = j.replayedAsRank0 && !j.guardsReplay, false
+	for i, set := range own.flags {
+		if set {
+			all[firstFlag+i] = 1
+		}
 	}
-	if err := s.Comm().AllReduce(kernels.Of(all[:]), kernels.Max); err != nil {
+	if err := s.comm.AllReduce(kernels.Of(all[:]), kernels.Max); err != nil {
 		return signals{}, err
 	}
-	high, low, bad := all[highestCall], -all[lowestCall], all[highestNotFinite]
-	if high>>32 == low>>32 {
-		return signals{int(bad >> 32), int(uint32(bad)), all[highestHash] == -all[lowestHash]}, nil
+	bad := all[highestNotFinite]
+	combined := signals{notFinite: int(bad >> 32), notFiniteRank: int(uint32(bad)), sameHash: own.hash != 0 && all[highestHash] == -all[lowestHash]}
+	for i := range combined.flags {
+		combined.flags[i] = all[firstFlag+i] != 0
 	}
-	const branch = "branch on Batch.Step or on the result of job.Loss, not on the rank or on its own batch"
-	advice := "all ranks must make the same calls, so " + branch
-	if all[anyLeaves] != 0 {
-		advice = "look for an error in the output of the first of these ranks; to stop early, " + branch
+	if combined.flags[flagUnguarded] {
+		j.note("warning: rank 0 has repeated the code between earlier loops, with the newest weights: " +
+			"if that code writes files other than with export.Save, guard it with !job.Replaying()")
+		j.printNotes(s)
 	}
-	if low>>32 == callLeave || low>>32 == callClose {
-		high, low = low, high // the rank that leaves comes first
+	switch high, low := all[highestCall], -all[lowestCall]; {
+	case high>>32 != low>>32:
+		return combined, j.handleMismatch(s, own.call, high, low, combined.flags[flagLeaves])
+	case all[highestName] != -all[lowestName]:
+		return combined, disagreement{fmt.Errorf("after step %d, rank %d %v while another rank calls it for something else: "+
+			"make the calls in the same order on all ranks, not in the order of a map", s.StepsDone(), j.rank, own.call)}
+	case combined.flags[flagMetrics]:
+		return combined, j.forwardMetrics(s)
 	}
-	err := disagreement{fmt.Errorf("after step %d, rank %d %s while rank %d %s: %s",
-		s.StepsDone(), uint32(high), callName(high>>32), uint32(low), callName(low>>32), advice)}
-	switch {
-	case leaves:
-		j.abandoned = err
-		return signals{}, nil
-	case all[anyLeaves] != 0: // that rank exits and is replaced, or reports err
-		<-s.ctx.Done()
-		return signals{}, context.Cause(s.ctx)
-	}
-	return signals{}, err
+	return combined, nil
 }
 
-// meetOutside is the barrier Job.meet for calls before or after a loop over Batches. A rank that keeps the others
-// waiting counts as stalled only after outsideLoopGrace.
-func (j *Job) meetOutside(s session, call int64) error {
-	impatient := time.AfterFunc(outsideLoopGrace, func() { s.Waiting(true) })
-	defer s.Waiting(false)
-	defer impatient.Stop()
-	_, err := j.meet(s, signal{call: call})
+// handleMismatch ends a call of meet in which the ranks have reached different calls. a and b are two of those,
+// each as kind << 32 | rank.
+func (j *Job) handleMismatch(s session, own call, a, b int64, anyLeaves bool) error {
+	callOf := func(tagged int64) call { return call{Kind: callKind(tagged >> 32)} }
+	advice := "all ranks must make the same calls, so " + sameBranches
+	if anyLeaves {
+		advice = "look for an error in the output of the first of these ranks; to stop early, " + sameBranches
+	}
+	if callOf(b).leaves() {
+		a, b = b, a
+	}
+	err := disagreement{fmt.Errorf("after step %d, rank %d %v while rank %d %v: %s", s.StepsDone(), uint32(a), callOf(a), uint32(b), callOf(b), advice)}
+	switch {
+	case own.leaves():
+		j.abandoned = err
+		return nil
+	case anyLeaves: // that rank exits and is replaced, or reports err
+		<-s.ctx.Done()
+		return context.Cause(s.ctx)
+	}
 	return err
+}
+
+// startWaiting reports that this rank waits for the others, until the returned function is called. In a loop's
+// body, a rank that keeps the others waiting is a straggler. Elsewhere it has outsideLoopGrace.
+func (j *Job) startWaiting(s session) (stop func()) {
+	l, began := j.loop, time.Now()
+	var impatient *time.Timer
+	if l != nil && l.entered && l.kind != implicit {
+		s.Waiting(true)
+	} else {
+		impatient = time.AfterFunc(outsideLoopGrace, func() { s.Waiting(true) })
+	}
+	return func() {
+		if impatient != nil {
+			impatient.Stop()
+		}
+		s.Waiting(false)
+		if l != nil {
+			l.pass.outcome.Wait += time.Since(began)
+		}
+	}
 }

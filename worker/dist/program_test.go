@@ -28,6 +28,7 @@ type cluster struct {
 
 	mu        sync.Mutex
 	processes int
+	contexts  []context.Context // by process
 	results   [][]float64
 	reports   []control.Report // rank 0's
 }
@@ -63,6 +64,7 @@ func (c *cluster) process(ctx context.Context) (err error) {
 	c.mu.Lock()
 	number := c.processes
 	c.processes++
+	c.contexts = append(c.contexts, ctx)
 	c.mu.Unlock()
 	job := start(func(f func(context.Context) error) int {
 		if err = f(ctx); err != nil && !errors.Is(err, worker.ErrReleased) {
@@ -83,6 +85,14 @@ func (c *cluster) process(ctx context.Context) (err error) {
 	main.Wait()
 	<-job.link.ended
 	return err
+}
+
+// kill kills a process, and starts a replacement if replace is set.
+func (c *cluster) kill(process int, replace bool) {
+	c.mu.Lock()
+	ctx := c.contexts[process]
+	c.mu.Unlock()
+	c.KillProcess(ctx, replace)
 }
 
 // must runs the job, and returns the result that all ranks agree on.

@@ -31,8 +31,8 @@ func TestKillLosesNothing(t *testing.T) {
 	})
 }
 
-// A rank is lost after the first of two solvers has applied its update, which must be undone.
-func TestTwoSolversRollBackTogether(t *testing.T) {
+// A rank is lost after the first of two solvers has applied its update.
+func TestKillBetweenTwoSolvers(t *testing.T) {
 	run := func(killAt int) []float64 {
 		c := ranks(3, nil)
 		kill := once(func() { c.Kill(2) })
@@ -223,7 +223,7 @@ func TestResume(t *testing.T) {
 }
 
 func TestBreakOnSharedLoss(t *testing.T) {
-	run := func(killAt int) ([]float64, *cluster) {
+	run := func(killAt int) []float64 {
 		c := ranks(3, nil)
 		kill := once(func() { c.Kill(1) })
 		c.program = func(job *Job, _ int) []float64 {
@@ -241,15 +241,11 @@ func TestBreakOnSharedLoss(t *testing.T) {
 			kill(killAt == 8)
 			return m.weights()
 		}
-		return c.must(t), c
+		return c.must(t)
 	}
 	want := ranks(3, usualAdam).must(t)
-	for _, killAt := range []int{-1, 8} {
-		got, _ := run(killAt)
-		checkClose(t, got, want, 0)
-	}
-	if got, c := run(7); !slices.Equal(got, want) && !said(c, "left its loop while a rank was lost") {
-		t.Errorf("the last step was lost, and the job said only %q", c.Said())
+	for _, killAt := range []int{-1, 7, 8} {
+		checkClose(t, run(killAt), want, 0)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,6 +20,7 @@ import (
 // order in which the program registers them, so they have the same names in every process.
 type state struct {
 	variables []*variable
+	byName    []*variable // the order of snapshots, because a program may take its weights from a map
 	names     map[string]bool
 	solvers   []*Solver
 
@@ -86,7 +86,7 @@ func (st *state) register(x any) ([]*variable, error) {
 	if data.Len() == 0 {
 		return nil, fmt.Errorf("got a %T that is empty or of the wrong type: want nodes, a tensor, a slice of floats or a pointer to a number", x)
 	}
-	return []*variable{st.add(extraPrefix+"kept", []int{data.Len()}, data)}, nil
+	return []*variable{st.add(keptName, []int{data.Len()}, data)}, nil
 }
 
 func (st *state) registerWeights(weights []G.ValueGrad) (registered []*variable, err error) {
@@ -125,8 +125,12 @@ func (st *state) add(name string, shape []int, data kernels.Vector) *variable {
 	st.names[unique] = true
 	v := &variable{Tensor: worker.Tensor{Name: unique, Shape: shapeOf(shape, data), Data: data}}
 	st.variables = append(st.variables, v)
+	i, _ := slices.BinarySearchFunc(st.byName, v, compareNames)
+	st.byName = slices.Insert(st.byName, i, v)
 	return v
 }
+
+func compareNames(a, b *variable) int { return strings.Compare(a.Name, b.Name) }
 
 // find returns the registered variable whose memory is data, or nil.
 func (st *state) find(data kernels.Vector) *variable {
@@ -161,57 +165,12 @@ func (st *state) refresh() {
 	}
 }
 
-// graphs returns the graphs that the variables are in.
-func (st *state) graphs() (graphs []*G.ExprGraph) {
-	for _, v := range st.variables {
-		if v.bound() && !slices.Contains(graphs, v.graph) {
-			graphs = append(graphs, v.graph)
-		}
-	}
-	return graphs
-}
-
-// adoptOperators finds the stateful gorgonia operators in the variables' graphs. It registers the running
-// statistics of each batch norm, and gives each dropout a random generator that state.seed controls.
-func (st *state) adoptOperators() {
-	for _, g := range st.graphs() {
-		for _, n := range g.AllNodes() {
-			op := n.Op()
-			if op == nil || reflect.TypeOf(op).Kind() != reflect.Pointer || st.operators[op] {
-				continue
-			}
-			source := new(rand.PCG)
-			if norm, ok := op.(*G.BatchNormOp); ok {
-				mean, variance := norm.Stats()
-				st.averaged = append(st.averaged,
-					st.add("batchnorm.running_mean", mean.Shape(), vector(mean)),
-					st.add("batchnorm.running_var", variance.Shape(), vector(variance)))
-			} else if inside.DrawDropout(op, rand.New(source).Float64) {
-				st.dropouts = append(st.dropouts, source)
-			} else {
-				continue
-			}
-			if st.operators == nil {
-				st.operators = map[G.Op]bool{}
-			}
-			st.operators[op] = true
-		}
-	}
-}
-
-// seed makes the dropout masks of the next pass depend on key only.
-func (st *state) seed(key uint64) {
-	for i, source := range st.dropouts {
-		source.Seed(key, mix(uint64(i)+1))
-	}
-}
-
 // tensors returns all variables and solver state that a snapshot holds. The tensors alias the program's live
 // memory.
 func (st *state) tensors() []worker.Tensor {
 	st.refresh()
 	var all []worker.Tensor
-	for _, v := range st.variables {
+	for _, v := range st.byName {
 		all = append(all, v.Tensor)
 	}
 	for _, s := range st.solvers {
@@ -222,12 +181,11 @@ func (st *state) tensors() []worker.Tensor {
 
 // load copies a snapshot's tensors into the program's variables and solvers. It loads every tensor whose name, type
 // and shape match, and returns an error for the first mismatch.
-func (st *state) load(tensors []worker.Tensor) (err error) {
+// Gradients that the snapshot lacks become zero. resumed says whether the snapshot is from another run.
+func (st *state) load(tensors []worker.Tensor, resumed bool) (err error) {
 	st.refresh()
-	rest := make(map[string]worker.Tensor, len(tensors))
-	for _, t := range tensors {
-		rest[t.Name] = t
-	}
+	rest := indexByName(tensors)
+	st.restoreGradients(rest)
 	for _, v := range st.variables {
 		t, ok := rest[v.Name]
 		delete(rest, v.Name)
@@ -241,12 +199,20 @@ func (st *state) load(tensors []worker.Tensor) (err error) {
 		}
 	}
 	for _, s := range st.solvers {
-		err = cmp.Or(err, s.load(rest))
+		err = cmp.Or(err, s.load(rest, resumed))
 	}
 	if len(rest) > 0 {
 		err = cmp.Or(err, fmt.Errorf("the job has %s, and this process does not", slices.Min(slices.Collect(maps.Keys(rest)))))
 	}
 	return err
+}
+
+func indexByName(tensors []worker.Tensor) map[string]worker.Tensor {
+	index := make(map[string]worker.Tensor, len(tensors))
+	for _, t := range tensors {
+		index[t.Name] = t
+	}
+	return index
 }
 
 // vector returns the memory of a float32 or float64 value. It is empty for any other value.
@@ -269,18 +235,6 @@ func shapeOf(shape []int, data kernels.Vector) []int {
 		return []int{data.Len()}
 	}
 	return append([]int{}, shape...)
-}
-
-// discardGradients zeroes the gradients that no solver has applied.
-func (st *state) discardGradients() {
-	for _, v := range st.variables {
-		if !v.bound() {
-			continue
-		}
-		if grad, err := v.node.Grad(); err == nil {
-			clear(vector(grad).Bytes)
-		}
-	}
 }
 
 // nameOf returns a name for a weight that cannot collide with the names of solver state or extra tensors.

@@ -1,13 +1,11 @@
 package dist
 
 import (
-	"math"
 	"slices"
 	"time"
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
-	G "gorgonia.org/gorgonia"
 )
 
 // unusedSolverSteps is the number of steps without a solver call after which the job logs a warning. It warns
@@ -16,14 +14,15 @@ const unusedSolverSteps = 100
 
 // pass is the state of one run of the user's loop body on this rank.
 type pass struct {
-	trial       bool // all ranks have the same batch, and nothing is applied
-	first       bool // the pass follows a trial pass
-	padding     bool // the epoch has no batch left for this rank
-	accumulated bool // the previous pass called no solver, so its gradients have accumulated
-	broken      bool // membership has changed, so the step must be repeated
+	record   passRecord
+	cursor   int  // the length of the journal before the pass
+	repeated bool // the step is already complete, so nothing is applied
+	trial    bool // a repetition in which all ranks have the same batch
+	padding  bool // the epoch has no batch left for this rank
+	stale    bool // the gradients were computed before this rank had the job's weights
 
-	ran       bool // the body has returned, and the pass is committed as a step
-	stepped   bool // a solver was called
+	gradients map[string]worker.Tensor // with padding: what earlier passes have accumulated
+	stepped   bool                     // a solver was called
 	notFinite *notFinite
 	sketches  []sketch // tensor summaries that a trial pass compares across ranks
 	outcome   worker.Outcome
@@ -31,180 +30,210 @@ type pass struct {
 
 // notFinite identifies a gradient that holds a NaN or an infinity, by its rank and its parameter's name.
 type notFinite struct {
-	rank int
-	name string
+	Rank int
+	Name string
 }
 
-// accumulating reports whether the loop's body has returned without calling Solver.Step, as it does under gradient
-// accumulation.
-func (p *pass) accumulating() bool { return p.ran && !p.stepped }
-
-// meet calls the barrier Job.meet from inside the training loop, and adds the time spent there to the step's
-// waiting time. A rank that keeps the others waiting counts as a straggler.
-func (l *loop) meet(s session, own signal) (signals, error) {
-	began := time.Now()
-	s.Waiting(true)
-	defer s.Waiting(false)
-	all, err := l.job.meet(s, own)
-	l.pass.outcome.Wait += time.Since(began)
-	return all, err
+// busyRanks returns the number of ranks that have a batch in this step.
+func (l *loop) busyRanks() (n int) {
+	for _, rank := range l.job.snapshot.roster.present {
+		if _, busy := l.at.batchOf(rank, l.job.size); busy {
+			n++
+		}
+	}
+	return n
 }
 
-// share returns the factor by which this rank's values are multiplied in an average over the ranks. It is 1/n if n
-// ranks have a batch in this step, and 0 on a rank without one. If gradients have been accumulated from an earlier
-// pass, all ranks count equally.
+// share returns the factor by which this rank's values are multiplied in an average over the step's batches.
 func (l *loop) share() float64 {
-	switch {
-	case l.pass.accumulated: // every rank has gradients from an earlier pass
-		return 1 / float64(l.job.size)
-	case l.pass.padding:
+	if l.pass.padding {
 		return 0
 	}
-	return 1 / float64(l.at.busy(l.job.size))
+	return 1 / float64(l.busyRanks())
 }
 
 // average averages a solver's gradients over the ranks, and reports whether the solver should apply them. It
-// reports false if a failure has interrupted the step, or if a gradient on any rank is not finite.
-func (l *loop) average(solver *Solver, model []G.ValueGrad, grads []kernels.Vector) bool {
-	p := &l.pass
-	own := signal{call: callSolver + int64(solver.number)}
-	if l.share() > 0 {
-		own.notFinite = 1 + slices.IndexFunc(grads, func(grad kernels.Vector) bool { return !finite(grad) })
-	}
-	compare := p.first && !p.stepped && l.at.busy(l.job.size) > 1
-	if compare {
-		for _, grad := range grads {
-			own.hash = kernels.CRC32C(own.hash, grad.Bytes)
+// reports false if a gradient on any rank is not finite. params must be in order of name.
+func (l *loop) average(solver *Solver, params []parameter) bool {
+	j, p := l.job, &l.pass
+	grads := make([]kernels.Vector, len(params))
+	for i, param := range params {
+		if grads[i] = param.grad; p.padding {
+			param.restoreGradient(param.grad, p.gradients)
 		}
+	}
+	own := signal{call: call{Kind: callSolver + callKind(solver.number)}}
+	own.notFinite = 1 + slices.IndexFunc(grads, func(grad kernels.Vector) bool { return !finite(grad) })
+	own.flags[flagWeights] = p.stale
+	if !p.stepped {
+		own.hash = l.hashBatch(params)
 	}
 	p.stepped = true
-	ok := l.do(func(s session) error {
-		all, err := l.meet(s, own)
-		switch {
-		case err != nil, p.notFinite != nil:
-			return err
-		case all.notFinite > 0:
-			p.notFinite = &notFinite{all.notFiniteRank, nameOf(model[min(all.notFinite, len(model))-1])}
-			return nil
-		case compare && all.sameHash:
-			l.job.note("warning: all ranks computed the same gradients from different batches: " +
-				"read the samples of the batch that job.Batches yields, or more ranks do not help")
-			l.job.printNotes(s)
+	r, _ := j.exchange(own, func(s session, all signals) (err error) {
+		r := result{Call: own.call, NotFinite: p.notFinite}
+		if r.NotFinite == nil && all.notFinite > 0 {
+			r.NotFinite = &notFinite{all.notFiniteRank, params[min(all.notFinite, len(params))-1].Name}
 		}
-		return l.reduce(s, &solver.buffer, grads)
+		if all.sameHash && s.Verifies() {
+			l.warnOfSameBatch(s)
+		}
+		share := l.share()
+		switch {
+		case all.flags[flagWeights] && (p.stale || j.rank != 0):
+			share = 0
+		case all.flags[flagWeights]:
+			share = 1
+		case l.accumulated:
+			share = 1 / float64(s.Size())
+		}
+		if r.NotFinite == nil {
+			r.Data, err = l.sum(s, grads, share)
+		}
+		if err == nil {
+			j.record(r)
+		}
+		return err
 	})
-	return ok && p.notFinite == nil
+	unpack(grads, r.Data)
+	p.notFinite = r.NotFinite
+	return p.notFinite == nil
 }
 
-// reduce replaces vectors with their average over the ranks. It is collective.
-func (l *loop) reduce(s session, b *buffer, vectors []kernels.Vector) error {
+// sum calls sumPacked for the journal's next result. It returns nothing on a single rank. It is collective.
+func (l *loop) sum(s session, vectors []kernels.Vector, share float64) ([]byte, error) {
 	if s.Size() == 1 {
-		return nil
+		return nil, nil
 	}
 	began := time.Now()
-	s.Waiting(true)
-	defer s.Waiting(false)
-	err := b.average(s.Comm(), vectors, l.share())
+	packed, err := sumPacked(s.comm, vectors, share, l.job.snapshot.journal.memory())
 	l.pass.outcome.Comm += time.Since(began)
-	return err
+	return packed, err
 }
 
-// endStep completes a training step after the body of the user's loop has returned normally. It waits for all ranks
-// to get there, and then calls commit. It is collective.
-func (l *loop) endStep(s session) error {
-	if _, err := l.meet(s, signal{call: callEnd}); err != nil {
+// endPass completes a pass through the loop's body on all ranks, and advances the position. A pass that has left the
+// loop counts as a step only if it has called a solver.
+func (l *loop) endPass(left bool) {
+	j, p := l.job, &l.pass
+	own, next := signal{call: call{Kind: callEnd}}, l.at
+	if p.stepped || !left {
+		next = next.advance(j.size, p.stepped)
+	}
+	if left {
+		own.call.Kind, next.Left, p.record.Left = callLeave, true, true
+	}
+	// While gradients accumulate there is no snapshot, so a replacement repeats all passes that made them.
+	p.outcome.Snapshot = p.stepped || next.loopEnded() || len(j.state.solvers) == 0
+	own.flags[flagGradients] = next.loopEnded() && l.kind != implicit && j.state.hasGradients()
+	own.flags[flagTrial] = p.stepped && !left && l.trialDue()
+	statistics := j.state.statistics()
+	r, attached := j.exchange(own, func(s session, all signals) error {
+		if j.snapshot.journal.Resized && !left { // a batch is missing
+			j.snapshot.rewind()
+			return nil
+		}
+		if p.notFinite != nil {
+			if err := s.NotFinite(p.notFinite.Rank, "the gradient of "+p.notFinite.Name); err != nil {
+				return err
+			}
+			if err := j.snapshot.Reload(); err != nil { // undoes the updates of other solvers
+				return err
+			}
+			p.outcome.Skipped = true
+		}
+		packed, err := l.sum(s, statistics, l.share())
+		switch {
+		case err != nil:
+			return err
+		case p.outcome.Snapshot:
+			return l.commit(s, all, next, packed)
+		}
+		j.record(result{Call: own.call, Data: packed})
+		return l.endStep(s, next)
+	})
+	switch {
+	case j.abandoned != nil:
+	case attached:
+		unpack(statistics, r.Data)
+		l.at, l.accumulated = next, !p.outcome.Snapshot
+	default:
+		l.enter()
+	}
+}
+
+// commit takes the snapshot at position next, with the averaged batch norm statistics, and ends the step. It is
+// collective.
+func (l *loop) commit(s session, all signals, next progress, statistics []byte) (err error) {
+	j, sn, p := l.job, &l.job.snapshot, &l.pass
+	var gradients []worker.Tensor
+	if all.flags[flagGradients] {
+		if gradients, err = j.state.averageGradients(s); err != nil {
+			return err
+		}
+	}
+	unpack(j.state.statistics(), statistics)
+	if next.Last = nil; l.kind != implicit {
+		p.record.Results = sn.journal.values(p.cursor)
+		next.Last = new(p.record)
+	}
+	began, resized := time.Now(), sn.journal.Resized
+	if !resized {
+		sn.take(next, append(j.state.tensors(), gradients...))
+	} else if err := j.takeFromRank0(s, next, gradients); err != nil { // the program has left the loop, so the step cannot be repeated
 		return err
 	}
-	return l.commit(s, false)
+	p.outcome.Optimizer += time.Since(began)
+	if err := l.endStep(s, next); err != nil {
+		return err
+	}
+	if all.flags[flagTrial] && s.Verifies() {
+		l.trialIn = s.Generation()
+	}
+	if !resized && gradients == nil { // otherwise the snapshot differs from the program's memory
+		j.attach(s)
+	}
+	return nil
 }
 
-// endEarly completes a step in which the program has left the loop by break or return. The step counts as completed
-// (see commit) only if the loop's body has called Solver.Step. It is collective.
-func (l *loop) endEarly(s session) error {
+// endStep tells the session that the job is at position next. The session may then report the step, save a
+// checkpoint, stop or resize. It is collective.
+func (l *loop) endStep(s session, next progress) error {
 	j := l.job
-	if _, err := l.meet(s, signal{call: callLeave}); err != nil || j.abandoned != nil {
-		return err
-	}
-	if l.pass.stepped {
-		return l.commit(s, true)
-	}
-	if l.pass.trial {
-		if err := j.snapshot.Reload(); err != nil {
+	// After a failure the session counts from the snapshot, which may be several accumulating passes behind.
+	for s.StepsDone() < next.Step {
+		var o worker.Outcome
+		if s.StepsDone() == next.Step-1 {
+			o = l.pass.outcome
+		}
+		l.describe(&o)
+		if err := s.EndStep(o, func() error { return nil }); err != nil {
 			return err
 		}
 	}
-	l.at.Left = true
-	j.snapshot.progress = l.at
-	return j.snapshot.saveEnded(s.Session)
-}
-
-// commit completes a step: it averages the batch norm statistics, advances the position and takes a snapshot. The
-// session may then report the step, save a checkpoint, stop or resize. It is collective.
-func (l *loop) commit(s session, left bool) error {
-	j, p, at := l.job, &l.pass, l.at
-	o := &p.outcome
-	if p.notFinite != nil {
-		if err := s.NotFinite(p.notFinite.rank, "the gradient of "+p.notFinite.name); err != nil {
-			return err
-		}
-		if err := j.snapshot.Reload(); err != nil { // undoes the updates of other solvers
-			return err
-		}
-		o.Skipped = true
-	}
-	var statistics []kernels.Vector
-	for _, v := range j.state.averaged {
-		statistics = append(statistics, v.Data)
-	}
-	if err := l.reduce(s, &l.statistics, statistics); err != nil {
-		return err
-	}
-
-	p.ran = true
-	j.snapshot.role, j.snapshot.leaderLost = j.rank, false
-	l.at = at.advance(j.size)
-	l.at.Left = left
-	if p.stepped {
-		l.at.Updates++
-	}
-	// Gradients that accumulate are not part of a snapshot, so a recovery repeats all passes that made them.
-	if o.Snapshot = !p.accumulating() || l.at.loopEnded() || len(j.state.solvers) == 0; o.Snapshot {
-		began := time.Now()
-		j.snapshot.take(l.at, j.state.tensors())
-		o.Optimizer += time.Since(began)
-	}
-	l.describe(o, at)
-	if err := s.EndStep(*o, func() error { return nil }); err != nil {
-		return err
-	}
-	if l.at.Updates == 0 && j.size > 1 && (l.at.Batch == 0 || l.at.Step == unusedSolverSteps) {
+	if next.Updates == 0 && j.size > 1 && !next.Left && (next.Batch == 0 || next.Step == unusedSolverSteps) {
 		j.note("warning: the loop has not averaged any gradients yet: " + useTheSolver)
 		j.printNotes(s)
 	}
-	if err := j.snapshot.saveEnded(s.Session); err != nil {
-		return err
+	if next.loopEnded() {
+		return j.snapshot.saveEnded(s.Session)
 	}
-	return l.beginEpoch(s)
+	return s.BeginEpoch(next.trainingEpoch())
 }
 
-// describe fills in the epoch and step counters of o for the step at the given position.
-func (l *loop) describe(o *worker.Outcome, at progress) {
-	ranks := l.job.size
+// describe fills in the epoch and step counters of o for the current step.
+func (l *loop) describe(o *worker.Outcome) {
+	if l.kind == implicit {
+		return
+	}
+	at, stride := l.at, l.at.stride(l.job.size)
+	at.NoUpdate = at.NoUpdate && !l.pass.stepped
 	if !l.pass.padding {
 		o.Samples = l.batchSize
 	}
-	remaining := ceilDiv(at.batches()-at.Batch, ranks)
-	o.Epoch, o.StepOfEpoch = at.EpochsBefore+at.Epoch+1, ceilDiv(at.Batch, ranks)+1
+	remaining := ceilDiv(at.batches()-at.Batch, stride)
+	o.Epoch, o.StepOfEpoch = at.trainingEpoch(), ceilDiv(at.Batch, stride)+1
 	o.StepsPerEpoch = o.StepOfEpoch - 1 + remaining
 	if l.epochs > 1 { // otherwise the program probably has a loop for each epoch, and the totals are unknown
-		o.Epochs = at.EpochsBefore + at.Epochs
-		o.Steps = at.Step + remaining + (at.Epochs-at.Epoch-1)*ceilDiv(at.batches(), ranks)
+		o.Epochs = at.EpochsBefore - at.EvalEpochs + at.Epochs
+		o.Steps = at.Step + remaining + (at.Epochs-at.Epoch-1)*ceilDiv(at.batches(), stride)
 	}
-}
-
-func finite(v kernels.Vector) bool {
-	if v.Type == kernels.Float32 {
-		return kernels.Finite(kernels.As[float32](v))
-	}
-	return !slices.ContainsFunc(kernels.As[float64](v), func(x float64) bool { return math.IsNaN(x) || math.IsInf(x, 0) })
 }

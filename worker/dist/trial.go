@@ -1,17 +1,15 @@
 package dist
 
 import (
+	"cmp"
 	"fmt"
-	"math"
-	"reflect"
 	"slices"
 
 	"github.com/gorun-ml/gorun/kernels"
 	G "gorgonia.org/gorgonia"
-	"gorgonia.org/tensor"
 )
 
-// Before the first step of a generation, all ranks run the loop's body on the same batch without updating the
+// After the first step of a generation, all ranks repeat the loop's body on the same batch without updating the
 // weights. They have the same weights, so their gradients must agree. If they do not, further trial passes
 // distinguish random values, such as noise, from consistent differences between the ranks.
 
@@ -19,89 +17,35 @@ import (
 // between their results fails the job (see loop.checkData).
 const trialPasses = 8
 
-// sketchTolerance is the relative difference up to which two ranks' summaries of a tensor count as equal, to allow
-// for rounding on different CPUs.
-const sketchTolerance = 1e-4
+// dataset identifies the loops that probably read the same data.
+type dataset struct{ samples, batchSize int }
 
-// check identifies one run of loop.checkData, which verifies that all ranks read the same dataset. A later loop
-// with the same job membership, sample count and batch size skips that verification.
+// check records when the ranks have compared a dataset. They do so in each generation, and once more in the second
+// epoch, because many programs shuffle their data at the end of an epoch.
 type check struct {
-	generation         uint64
-	samples, batchSize int
-}
-
-// sketch summarizes a tensor by its norm and its product with a fixed pseudo-random vector.
-type sketch struct {
-	Name             string
-	Gradient         bool // the tensor is a weight's gradient, not the value of a node
-	Projection, Norm float64
-}
-
-func sketchOf[T float32 | float64](name string, gradient bool, values []T) sketch {
-	s := sketch{Name: name, Gradient: gradient}
-	for i, value := range values {
-		if x := float64(value); !math.IsNaN(x) && !math.IsInf(x, 0) {
-			s.Projection += x * float64(int64(mix(uint64(i)))) / math.MaxInt64
-			s.Norm += x * x
-		}
-	}
-	if s.Norm = math.Sqrt(s.Norm); math.IsInf(s.Norm, 0) {
-		s.Projection, s.Norm = 0, 0 // JSON has no infinity
-	}
-	return s
-}
-
-func sketchVector(name string, gradient bool, v kernels.Vector) sketch {
-	if v.Type == kernels.Float32 {
-		return sketchOf(name, gradient, kernels.As[float32](v))
-	}
-	return sketchOf(name, gradient, kernels.As[float64](v))
-}
-
-// sketchValue returns a compact summary of a gorgonia node's value, for comparison between ranks. The value may be
-// a tensor view, and may hold integers.
-func sketchValue(name string, v G.Value) sketch {
-	if view, ok := v.(tensor.View); ok && view.IsMaterializable() {
-		v = view.Materialize()
-	}
-	if data := vector(v); data.Len() > 0 {
-		return sketchVector(name, false, data)
-	}
-	var values []float64
-	add := func(x reflect.Value) {
-		if x.CanInt() {
-			values = append(values, float64(x.Int()))
-		} else if x.CanUint() {
-			values = append(values, float64(x.Uint()))
-		}
-	}
-	if data := reflect.ValueOf(v.Data()); data.Kind() == reflect.Slice {
-		for _, x := range data.Seq2() {
-			add(x)
-		}
-	} else {
-		add(data)
-	}
-	return sketchOf(name, false, values)
-}
-
-func (s sketch) near(other sketch) bool {
-	bound := sketchTolerance * max(s.Norm, other.Norm)
-	return math.Abs(s.Projection-other.Projection) <= bound && math.Abs(s.Norm-other.Norm) <= bound
+	generation uint64
+	epoch      int
+	repeated   bool // it was compared in two epochs
+	differs    bool // the user was warned of a difference
 }
 
 // observe records summaries of a solver's gradients during a trial pass, in which all ranks get the same batch and
 // compare their results. It also summarizes the graph's input nodes that have a value but are not synchronized by
 // the job.
-func (p *pass) observe(st *state, model []G.ValueGrad, grads []kernels.Vector) {
-	var graphs []*G.ExprGraph
-	for i, w := range model {
-		p.sketches = append(p.sketches, sketchVector(nameOf(w), true, grads[i]))
-		if n, ok := w.(*G.Node); ok && !slices.Contains(graphs, n.Graph()) {
+func (p *pass) observe(st *state, params []parameter) {
+	for _, param := range params {
+		p.sketches = append(p.sketches, sketchVector(nameOf(param.learnable), true, param.grad))
+	}
+	p.observeNodes(st, graphsOf(params))
+}
+
+func graphsOf(params []parameter) (graphs []*G.ExprGraph) {
+	for _, param := range params {
+		if n, ok := param.learnable.(*G.Node); ok && !slices.Contains(graphs, n.Graph()) {
 			graphs = append(graphs, n.Graph())
 		}
 	}
-	p.observeNodes(st, graphs)
+	return graphs
 }
 
 func (p *pass) observeNodes(st *state, graphs []*G.ExprGraph) {
@@ -171,24 +115,24 @@ func (c *comparison) add(s session, sketches []sketch) (err error) {
 	s.Waiting(true)
 	defer s.Waiting(false)
 	if c.first == nil {
-		if c.reference, err = broadcastValue(s.Comm(), 0, sketches); err != nil || len(c.reference) == 0 {
+		if c.reference, err = broadcastValue(s.comm, 0, sketches); err != nil || len(c.reference) == 0 {
 			return err
 		}
 		c.first = match(c.reference, sketches)
 		c.random, c.differs = make([]int64, len(c.first)), make([]int64, len(c.first))
 		for i, own := range c.first {
 			if !own.near(c.reference[i]) {
-				c.differs[i] = int64(s.Rank()) + 1
+				c.differs[i] = int64(s.comm.Rank()) + 1
 			}
 		}
-		return s.Comm().AllReduce(kernels.Of(c.differs), kernels.Max)
+		return s.comm.AllReduce(kernels.Of(c.differs), kernels.Max)
 	}
 	for i, own := range match(c.first, sketches) {
 		if !own.near(c.first[i]) {
 			c.random[i] = 1
 		}
 	}
-	return s.Comm().AllReduce(kernels.Of(c.random), kernels.Max)
+	return s.comm.AllReduce(kernels.Of(c.random), kernels.Max)
 }
 
 // suspect returns the index of the tensor to blame for a difference between ranks: one that differs and is not
@@ -229,37 +173,92 @@ func (c *comparison) refusal(i int) error {
 		"if it is a frozen weight, pass it to job.Keep; otherwise %s", s.Name, rank, data)}
 }
 
-// checkData verifies that all ranks compute the same gradients from the same batch, by running trial passes. It
-// does so once per generation and dataset size, unless the check is disabled. It reports false if the program
-// leaves the loop.
-func (l *loop) checkData() bool {
+// trialDue reports whether this rank wants the ranks to compare their data after the current step.
+func (l *loop) trialDue() bool {
 	j := l.job
-	due := check{l.generation, l.samples, l.batchSize}
-	if j.size == 1 || j.SkipDataCheck || !l.verifies || j.checked == due {
+	c := j.checks[dataset{l.samples, l.batchSize}]
+	// An epoch's first step is avoided, because programs update their schedules there.
+	laterEpoch := c.epoch != l.at.EpochsBefore+l.at.Epoch && (l.at.Batch > 0 || l.at.batches() <= j.size)
+	return j.size > 1 && l.kind == shared && !j.SkipDataCheck && (c.generation != j.link.generation.Load() || !c.repeated && laterEpoch)
+}
+
+// checkData verifies that all ranks compute the same gradients from the same batch, if they have agreed to do so. A
+// failure cancels the check. checkData reports false if the program leaves the loop.
+func (l *loop) checkData() bool {
+	if l.trialIn == 0 {
 		return true
 	}
-	j.checked = due
-	j.state.discardGradients()
+	j, generation, last := l.job, l.trialIn, l.pass.record
+	l.trialIn = 0
+	data := dataset{l.samples, l.batchSize}
+	before := j.checks[data]
+	now := check{generation: generation, epoch: last.EpochsBefore + last.Epoch, differs: before.differs}
+	now.repeated = before.repeated || before.generation != 0 && before.epoch != now.epoch
+	defer j.state.restoreGradients(j.state.saveGradients())
 	var c comparison
-	for n := 1; ; n++ {
-		if !l.body(true) {
+	for n, suspect := 1, 0; n <= trialPasses && suspect >= 0; n++ {
+		if !l.repeat(&last, true) {
 			return false
 		}
-		suspect := -1
-		l.do(func(s session) error {
-			if _, err := l.meet(s, signal{call: callEnd}); err != nil {
+		suspect = -1
+		j.link.do(func(s session) error {
+			if s.Generation() != generation {
+				return nil
+			}
+			if _, err := j.meet(s, signal{call: call{Kind: callEnd}}); err != nil {
 				return err
 			}
 			if err := c.add(s, l.pass.sketches); err != nil {
 				return err
 			}
 			if suspect = c.suspect(); suspect >= 0 && n == trialPasses {
-				return c.refusal(suspect)
+				// Ranks that agreed in an earlier epoch have the same samples, in different orders. They still learn.
+				reshuffled, err := broadcastValue(s.Comm(), 0, before.generation == generation || before.differs)
+				if err != nil || !reshuffled {
+					return cmp.Or(err, c.refusal(suspect))
+				}
+				now.differs = true
+				j.note("warning: the ranks' batches differ after the first epoch, so they repeat some samples and skip others: " +
+					"shuffle with Batch.Shuffled, or with the same seed on all ranks")
+				j.printNotes(s)
 			}
-			return j.snapshot.Reload()
+			j.checks[data] = now
+			return nil
 		})
-		if suspect < 0 || l.pass.broken {
-			return true
-		}
 	}
+	return true
+}
+
+// hashedUpdates is the number of updates at the start of a job in which the ranks check that their batches differ.
+// In an implicit loop, they may not have the same weights before the second.
+const hashedUpdates = 2
+
+// hashBatch returns a hash that is equal on ranks that have read the same samples, or 0 if no comparison is due.
+func (l *loop) hashBatch(params []parameter) (hash uint32) {
+	j := l.job
+	if j.size == 1 || l.pass.padding || l.at.Updates >= hashedUpdates {
+		return 0
+	}
+	if len(j.state.dropouts) == 0 {
+		for _, p := range params {
+			hash = kernels.CRC32C(hash, p.grad.Bytes)
+		}
+		return hash
+	}
+	var inputs pass // each rank has its own dropout masks, so the gradients always differ
+	inputs.observeNodes(&j.state, graphsOf(params))
+	for _, s := range inputs.sketches {
+		hash += kernels.CRC32C(0, kernels.Of([]float64{s.Projection, s.Norm}).Bytes)
+	}
+	return hash
+}
+
+func (l *loop) warnOfSameBatch(s session) {
+	if l.kind == shared {
+		l.job.note("warning: all ranks have the same inputs or the same gradients from different batches: " +
+			"read the samples of the batch that job.Batches yields, or more ranks do not help")
+	} else {
+		l.job.note("warning: all ranks train on the same samples: give each rank its own part of the data, chosen by job.Rank and job.Size")
+	}
+	l.job.printNotes(s)
 }

@@ -38,17 +38,19 @@ type Job struct {
 	all      map[string]*rank
 	before   []rendezvous.Member // members of the previous generation
 	finished map[uint64]int      // number of finished ranks, by generation
+	stopping bool                // the ranks exit by themselves
 	err      error
 	said     []string
 }
 
 // A rank simulates one process of a job.
 type rank struct {
-	job    *Job
-	self   rendezvous.Member
-	fabric *inproc.Fabric
-	end    context.CancelCauseFunc
-	gone   bool // killed or released, so its messages are ignored
+	job      *Job
+	self     rendezvous.Member
+	fabric   *inproc.Fabric
+	end      context.CancelCauseFunc
+	commands chan control.Command
+	gone     bool // killed or released, so its messages are ignored
 }
 
 // Run starts the ranks and waits for all of them to exit. It returns the first error from a rank that was
@@ -67,16 +69,46 @@ func (j *Job) Run() error {
 func (j *Job) Kill(number int) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	j.kill(number%len(j.current.Members), true)
+}
+
+// KillProcess is like Kill for the rank whose Main got ctx. Unless replace is set, the job continues with one rank
+// fewer.
+func (j *Job) KillProcess(ctx context.Context, replace bool) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	at, _ := seat.Of(ctx)
+	if number, ok := j.current.Rank(at.Self.ID); ok {
+		j.kill(number, replace)
+	}
+}
+
+// Stop asks all ranks to save and stop after the same step, and returns when they have received the command. They
+// must all be in worker.Run.
+func (j *Job) Stop() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.stopping = true
+	for _, m := range j.current.Members {
+		j.all[m.ID].commands <- control.Command{Stop: true, Checkpoint: true}
+		j.all[m.ID].commands <- control.Command{} // waits until the rank has handled the first
+	}
+}
+
+func (j *Job) kill(number int, replace bool) {
 	members := j.current.Members
 	if j.current.Done || j.err != nil {
 		return
 	}
-	number %= len(members)
 	r := j.all[members[number].ID]
 	r.gone = true
 	r.fabric.Kill()
 	r.end(errors.New("killed"))
-	j.commit(j.filled(slices.Delete(slices.Clone(members), number, number+1), len(members)), false)
+	rest := slices.Delete(slices.Clone(members), number, number+1)
+	if replace {
+		rest = j.filled(rest, len(members))
+	}
+	j.commit(rest, false)
 }
 
 // Resize changes the job to n ranks after the current step. If the job shrinks, the highest ranks leave.
@@ -113,6 +145,7 @@ func (j *Job) filled(members []rendezvous.Member, n int) []rendezvous.Member {
 		id := fmt.Sprint("rank-", len(j.all))
 		ctx, end := context.WithCancelCause(context.Background())
 		r := &rank{job: j, self: rendezvous.Member{ID: id, Host: "h", Addr: id, Slot: len(j.all)}, fabric: j.network.Fabric(id), end: end}
+		r.commands = make(chan control.Command)
 		j.all[id], members = r, append(members, r.self)
 		j.running.Go(func() {
 			r.ended(j.Main(seat.With(ctx, seat.Seat{Name: j.name, Job: r, Fabric: r.fabric, Self: r.self, Saves: j.Saves, Guards: j.Guards})))
@@ -140,6 +173,9 @@ func (r *rank) ended(err error) {
 			return
 		}
 		j.err = err
+		if j.stopping {
+			return
+		}
 		for _, other := range j.all {
 			other.end(fmt.Errorf("another rank has failed: %w", transport.ErrClosed))
 		}
@@ -207,5 +243,5 @@ func (r *rank) Say(_ context.Context, line string) error {
 func (r *rank) Register(context.Context, rendezvous.Member) error { return nil }
 func (r *rank) Fail(context.Context, control.Failure) error       { return nil }
 func (r *rank) Saved(context.Context, control.Saved) error        { return nil }
-func (r *rank) Commands() <-chan control.Command                  { return nil }
+func (r *rank) Commands() <-chan control.Command                  { return r.commands }
 func (r *rank) Close() error                                      { return nil }

@@ -145,7 +145,7 @@ func (j *Job) meetToClose(s session) error {
 // "if job.Rank() == 0" runs even if rank 0 is lost in the meantime.
 func (j *Job) Rank() int {
 	j.join()
-	if j.rank == 0 && j.loops > 0 && j.loop == nil && j.behind.Load() {
+	if j.rank == 0 && j.loops > 0 && j.loop == nil && j.behind.Load() && j.fixedSize == 0 { // with shards, the rank selects the data
 		j.replayedAsRank0 = true
 	}
 	return j.rank

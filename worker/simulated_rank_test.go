@@ -84,6 +84,9 @@ func (d *simulatedLauncher) start(slot int) {
 
 // live runs the rank's training program.
 func (s *simulatedRank) live() error {
+	if s.launcher.plan.entry != viaTrain {
+		return (&customLoop{simulatedRank: s}).run()
+	}
 	s.state = &State{
 		Model: s.model, Optimizer: s.notes, Rate: Scaled(s.rate), Ramp: 3, BucketBytes: 8,
 		Network: Network{Algorithm: s.launcher.plan.algorithm}, Split: s.launcher.plan.parts, SecondCopy: true,
@@ -124,7 +127,7 @@ func (s *simulatedRank) rate(step, _ int) float64 {
 
 // updates reports whether this rank updates any parameter.
 func (s *simulatedRank) updates() bool {
-	return slices.ContainsFunc(publicTensors(s.state.store.Held()), func(t Tensor) bool { return strings.HasPrefix(t.Name, "optimizer.") })
+	return slices.ContainsFunc(heldTensors(s.state), func(t Tensor) bool { return strings.HasPrefix(t.Name, "optimizer.") })
 }
 
 // numbered is Data in which each sample's value is its index. If rank is set, reading a sample takes time.

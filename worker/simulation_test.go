@@ -35,6 +35,7 @@ func few(n int) int {
 // order in which goroutines run when they are ready at the same instant is not deterministic.
 type schedule struct {
 	seed          uint64
+	entry         entryPoint
 	ranks, hosts  int
 	elastic       bool
 	window        bool   // ranks on a host can access each other's memory
@@ -132,7 +133,7 @@ func (s schedule) play(t *testing.T) tallies {
 	d := newSimulatedLauncher(t, s)
 	defer func() {
 		if t.Failed() {
-			t.Logf("go test ./worker -run 'TestSimulatedJobs$' -seeds 1 -seed %d\n%v", s.seed, s)
+			t.Logf("go test ./worker -run 'TestSimulatedJobs$/%v' -seeds 1 -seed %d\n%v", s.entry, s.seed, s)
 		}
 	}()
 	d.mu.Lock()
@@ -172,6 +173,7 @@ func (s schedule) play(t *testing.T) tallies {
 // TestSimulatedJobs runs random schedules of rank deaths, broken connections, unresponsive ranks, resizes and stops
 // against the loop of Run. It uses the real rendezvous and collectives, over an in-process fabric that delays
 // frames. The invariants are in book_test.go. Leaked or deadlocked goroutines make the synctest bubble fail.
+// Each schedule runs once for each entry point: Train, Sum and EndStep.
 //
 // Some seeds guard against bugs that this test has found:
 //   - seed 23: ranks continue with a mixture of two states after the sender of the newest state is killed
@@ -186,13 +188,25 @@ func (s schedule) play(t *testing.T) tallies {
 //	adopt the oldest state instead of the newest        seed 316 or 348
 //	keep training past the step of a planned resize     seed 29
 func TestSimulatedJobs(t *testing.T) {
-	var all tallies
-	for k := range seedCount() {
-		s := newSchedule(*seedFrom + uint64(k))
-		synctest.Test(t, func(t *testing.T) { all.add(s.play(t)) })
+	n := seedCount()
+	if *seeds == 0 && testsize.Small() {
+		n = (n + 2) / 3
 	}
-	t.Logf("%d schedules: %+v", seedCount(), all)
-	if seedCount() >= 100 && all.dull(seedCount()) {
+	var all tallies
+	played := 0
+	for _, entry := range []entryPoint{viaTrain, viaSum, viaEndStep} {
+		t.Run(entry.String(), func(t *testing.T) {
+			var seen tallies
+			for k := range n {
+				s := newSchedule(*seedFrom + uint64(k)).via(entry)
+				synctest.Test(t, func(t *testing.T) { seen.add(s.play(t)) })
+			}
+			t.Logf("%d schedules: %+v", n, seen)
+			all.add(seen)
+			played += n
+		})
+	}
+	if played >= 100 && all.dull(played) {
 		t.Errorf("the schedules are too dull to prove anything: %+v", all)
 	}
 }

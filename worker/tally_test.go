@@ -137,12 +137,23 @@ type account struct {
 	digest [3]entry
 }
 
+// heldTensors returns the tensors that a rank updates.
+func heldTensors(st *State) []Tensor {
+	switch {
+	case st.Foreign != nil:
+		return st.Foreign.(*customLoop).tensors
+	case st.Model == nil:
+		return st.Extra
+	}
+	return publicTensors(st.store.Held())
+}
+
 // accountOf returns want, with the entries for all tensors that a rank holds replaced by their actual values. That
 // includes its backups and its cached weights, if those are valid. The origin is 0 if the rank has no weights.
 func accountOf(st *State, want account) account {
 	got := want
 	got.origin = 0
-	tensors := publicTensors(st.store.Held())
+	tensors := heldTensors(st)
 	if st.cached {
 		tensors = append(tensors, st.all...)
 	}

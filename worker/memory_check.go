@@ -109,7 +109,7 @@ func (s *Session) checkMemoryBudget() error {
 func (s *Session) compile(rows int) error {
 	err := s.st.Model.Compile(rows)
 	if short := (*RoomError)(nil); errors.As(err, &short) {
-		return BadInput(s.budget.refuse(short.Needs, rows, s.st.Accumulate))
+		return BadInput(s.budget.refuse(short.Needs, rows, s.st.microBatches))
 	}
 	if err != nil {
 		return fmt.Errorf("compiling the model for %d rows: %w", rows, err)

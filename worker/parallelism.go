@@ -79,12 +79,12 @@ func (s *Session) replicas() int {
 	return n
 }
 
-// microBatches returns the number of micro-batches per step, if a replica has the given number of samples.
-func (st *State) microBatches(rows int) int {
+// microBatchesFor returns the number of micro-batches per step, if a replica has the given number of samples.
+func (st *State) microBatchesFor(rows int) int {
 	if st.coordinates() == 1 {
-		return st.Accumulate
+		return max(st.Accumulate, 1)
 	}
-	return sizing.MicroBatches(st.accumulate, max(st.Stages, 1), rows)
+	return sizing.MicroBatches(st.Accumulate, max(st.Stages, 1), rows)
 }
 
 // lanes returns the number of collectives that a session must be able to run concurrently, each on its own
@@ -211,7 +211,7 @@ func (s *Session) connectModel() (err error) {
 		st.Model.(Splittable).SumParts(func(x []float32) error { return s.sumInPass(p.groups.Tensor, x) })
 	}
 	if p.groups.Pipeline != nil {
-		p.stage, err = pipeline.Open(p.groups.Pipeline, st.Model.(PipelineModel), s.Role().Chunks, st.microBatches(math.MaxInt), &s.p.doing)
+		p.stage, err = pipeline.Open(p.groups.Pipeline, st.Model.(PipelineModel), s.Role().Chunks, st.microBatchesFor(math.MaxInt), &s.p.doing)
 	}
 	return err
 }

@@ -56,9 +56,9 @@ func (x *stepper) pass(read Row) (err error) {
 
 // accumulate runs the micro-batches one after the other.
 func (x *stepper) accumulate(read Row) (loss float64, err error) {
-	for micro := range x.st.Accumulate {
+	for micro := range x.st.microBatches {
 		x.doing.Set(steptime.Works)
-		x.first, x.last = micro == 0, micro == x.st.Accumulate-1
+		x.first, x.last = micro == 0, micro == x.st.microBatches-1
 		if lo, hi := x.samples(micro); x.batch == nil {
 			if err := x.feed.Fill(x.step.Samples[lo:hi], read); err != nil {
 				return 0, err
@@ -81,7 +81,7 @@ func (x *stepper) accumulate(read Row) (loss float64, err error) {
 func (x *stepper) runPipeline() (loss float64, err error) {
 	if x.schedule == nil {
 		role := x.st.role(x.Coordinate)
-		s, err := topology.Pipeline(x.st.Pipeline, role.Stages, role.Chunks, x.st.Accumulate)
+		s, err := topology.Pipeline(x.st.Pipeline, role.Stages, role.Chunks, x.st.microBatches)
 		if err != nil {
 			return 0, BadInput(fmt.Errorf("worker.State: %w", err))
 		}

@@ -136,7 +136,7 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 	s.past, s.loop = false, 0
 	s.st.batches, s.st.batchesOf, s.st.world = &p, s.series, replicas
 	s.st.worlds = passed(s.st.worlds, stepRange{s.gen.ID, s.size, s.st.step})
-	s.st.position = p.sampling().Resized(s.st.position, s.st.step, replicas, s.st.Ramp)
+	s.st.position = p.sampling().Resized(s.st.position, s.st.step, replicas, s.st.rampSteps())
 	s.shares = input.NewShares(p.sampling(), s.st.position, s.st.shares)
 	s.st.shares = s.shares
 	s.moveOn(s.shares.Total(s.st.position, replicas))
@@ -146,8 +146,8 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 	if s.st.incomplete != "" {
 		return s.rollBackIncomplete(s.shares.Total(s.st.position, replicas))
 	}
-	s.st.Accumulate = s.st.microBatches(p.sampling().Rows(replicas))
-	rows := (p.sampling().Rows(replicas) + s.st.Accumulate - 1) / s.st.Accumulate
+	s.st.microBatches = s.st.microBatchesFor(p.sampling().Rows(replicas))
+	rows := (p.sampling().Rows(replicas) + s.st.microBatches - 1) / s.st.microBatches
 	if s.st.Model.Rows() != rows {
 		if err := s.checkSteps(p); err != nil {
 			return err

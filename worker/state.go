@@ -113,7 +113,7 @@ type State struct {
 	incomplete   string   // names lost optimizer state, without which the job can finish but not train
 	pending      pendingUpdate
 	last         update           // of the last step
-	accumulate   int              // Accumulate, as the program has set it
+	microBatches int              // per step, in the current loop
 	runSharded   func(Loan) error // of the current session
 
 	kept       kept
@@ -142,6 +142,9 @@ type State struct {
 
 // defaultRamp is the default for State.Ramp.
 const defaultRamp = 100
+
+// rampSteps returns State.Ramp or its default.
+func (st *State) rampSteps() int { return cmp.Or(st.Ramp, defaultRamp) }
 
 // prepare validates the state and allocates its tensors. With tensor or pipeline parallelism, the allocation
 // happens later, once the rank knows which part of the model it holds.
@@ -182,7 +185,7 @@ func (st *State) prepare() (err error) {
 	if st.ShardParameters {
 		st.Model.(ShardableModel).Borrow(st.borrow)
 	}
-	st.Ramp, st.accumulate, st.Accumulate = cmp.Or(st.Ramp, defaultRamp), st.Accumulate, max(st.Accumulate, 1)
+	st.microBatches = max(st.Accumulate, 1)
 	st.store = shardstore.New(shardstore.Config{Average: st.Average > 0, Best: st.Validation.KeepBest, NewOptimizer: st.newOptimizer})
 	if st.coordinates() > 1 {
 		for _, t := range st.Extra {

@@ -213,7 +213,7 @@ func (st *State) layout() string {
 	tensors := st.all
 	if st.coordinates() > 1 {
 		tensors = st.common()
-		fmt.Fprintf(&b, "%s, pipeline %v, Accumulate %d, buckets of %d bytes\n", st.shape(), st.Pipeline, st.accumulate, st.BucketBytes)
+		fmt.Fprintf(&b, "%s, pipeline %v, Accumulate %d, buckets of %d bytes\n", st.shape(), st.Pipeline, st.Accumulate, st.BucketBytes)
 	} else if st.ShardParameters {
 		tensors = slices.Concat(st.model[:st.store.Module().Params], tensors)
 	}
@@ -221,7 +221,7 @@ func (st *State) layout() string {
 		fmt.Fprintf(&b, "%s %v%v\n", t.Name, t.Data.Type, t.Shape)
 	}
 	if st.Model != nil && st.coordinates() == 1 {
-		fmt.Fprintf(&b, "backward order %v in buckets of %d bytes, %d parts a step\n", st.Model.BackwardOrder(), st.BucketBytes, st.Accumulate)
+		fmt.Fprintf(&b, "backward order %v in buckets of %d bytes, %d parts a step\n", st.Model.BackwardOrder(), st.BucketBytes, max(st.Accumulate, 1))
 		if _, base := st.base(); base != "" {
 			fmt.Fprintf(&b, "the frozen weights %s\n", base)
 		}

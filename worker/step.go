@@ -96,7 +96,7 @@ func (s *Session) newStepper() (x *stepper, err error) {
 		Comm: x.groups.Data, Lanes: lanes, Layout: layout, Sparse: sparseParams(st.Model), Limits: s.limits(), Memory: s.p.buckets,
 		Placement: st.placement, PeerAccess: st.peerAccess, NeedsNorm: st.ClipNorm != 0, Timer: &x.timings, Activity: x.doing,
 	}
-	if binder, ok := st.Model.(GradientBinder); ok && st.Accumulate == 1 && !st.ShardParameters {
+	if binder, ok := st.Model.(GradientBinder); ok && st.microBatches == 1 && !st.ShardParameters {
 		config.Binder = binder
 	}
 	if x.reducer, err = gradsync.New(config); err != nil {
@@ -110,7 +110,7 @@ func (s *Session) newStepper() (x *stepper, err error) {
 		m.SumBy(func(values []float32) error { return s.sumInPass(x.groups.Data, values) })
 	}
 	if x.tables != nil {
-		x.lookups = x.tables.NewSteps(x.feed, st.Accumulate)
+		x.lookups = x.tables.NewSteps(x.feed, st.microBatches)
 	}
 	x.planShards()
 	x.connectShards(s.rank)

@@ -83,7 +83,7 @@ func (x *stepper) prepare(factor float64) error {
 func (st *State) rate(replicas int) float64 {
 	ranks := float64(replicas)
 	if st.position.World > 0 {
-		ranks = st.position.RateRanks(st.step, st.Ramp)
+		ranks = st.position.RateRanks(st.step, st.rampSteps())
 	}
 	rate := st.Rate.at(st.step, ranks) * st.record.factor()
 	if st.scales {

@@ -11,6 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/internal/input"
 	"github.com/gorun-ml/gorun/worker/internal/mesh"
+	"github.com/gorun-ml/gorun/worker/internal/protocol"
 	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 )
 
@@ -23,7 +24,7 @@ type rankStatus struct {
 	Validating bool // the validation after Step is due and not done
 	Led        bool // see lastStepInfo
 	Step       int64
-	Stage      stage
+	Stage      protocol.Stage
 	Coordinate int64  // of its model, or mesh.None
 	Layout     uint64 // digest of State.layout
 	Position   [input.PositionWords]int64
@@ -139,11 +140,11 @@ func (c *census) find(f func(rank int) bool) int { return slices.IndexFunc(allRa
 // stage returns the point within an iteration of the training loop from which all ranks resume. It is the point
 // that rank 0 had reached before the membership change, because only that rank logs and saves. If that rank was
 // lost, the rest of the loop body runs again.
-func (c *census) stage() stage {
+func (c *census) stage() protocol.Stage {
 	if r := c.find(func(r int) bool { return c.current(r) && c.status[r].Led }); r >= 0 {
 		return c.status[r].Stage
 	}
-	return inBody
+	return protocol.InBody
 }
 
 // allGather all-gathers a struct of fixed size.

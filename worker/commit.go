@@ -7,37 +7,13 @@ import (
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/optim"
+	"github.com/gorun-ml/gorun/worker/internal/protocol"
 )
-
-// A controlVector holds the flags and counters that the ranks exchange before they apply a training step, such as a
-// request to stop or to checkpoint, or a non-finite gradient. It is all-reduced with max, so that all ranks take
-// the same action after the same step.
-type controlVector [words]int64
-
-const (
-	wordGeneration = iota // newest generation that a rank has seen
-	wordStop              // 1: stop after this step
-	wordCheckpoint        // 1: save after this step
-	wordSaving            // 1 + a rank that is still writing the previous checkpoint
-	wordNonFinite         // the non-finite value, as rank << 32 | stepper.nonFiniteCode
-	wordOverflow          // 1: the float16 sum of the gradients overflows at any scale
-	wordHalvings          // how often the float16 scale was halved in this step
-	wordHash              // hash of a slice of the state
-	wordInverse           // bitwise complement of that hash
-	wordWork              // longest work time of any rank in this step, in nanoseconds
-	wordLinks             // 1: measure the links between hosts after this step
-	wordTargets           // targets per sample, if any rank ignored targets in this step
-	wordLoss              // the bits of the summed loss, which with Split or Stages only some ranks have
-	words
-)
-
-// finite reports whether the loss and the gradients of all ranks, and their sums, are finite.
-func (w *controlVector) finite() bool { return w[wordNonFinite] == 0 && w[wordOverflow] == 0 }
 
 // commit makes the ranks agree on the outcome of a training step. It adds the results of this rank's forward and
 // backward pass, such as a non-finite gradient, to the flags in w, and all-reduces w. No rank applies the step's
 // update before its call of commit has returned.
-func (x *stepper) commit(w *controlVector) error {
+func (x *stepper) commit(w *protocol.Vector) error {
 	world, modelParallel := x.groups.World, x.mesh.Size() > 1
 	if x.st.ClipNorm != 0 && x.st.sharded() {
 		if err := x.sumSquares(); err != nil {
@@ -45,13 +21,13 @@ func (x *stepper) commit(w *controlVector) error {
 		}
 	}
 	if x.nonFiniteCode != 0 {
-		w[wordNonFinite] = int64(world.Rank())<<32 | x.nonFiniteCode
+		w[protocol.NonFinite] = int64(world.Rank())<<32 | x.nonFiniteCode
 	}
 	if x.ignored.count[0] > 0 {
-		w[wordTargets] = int64(x.feed.TargetsPerSample())
+		w[protocol.Targets] = int64(x.feed.TargetsPerSample())
 	}
 	if modelParallel && x.Replica == 0 && x.scores() {
-		w[wordLoss] = int64(math.Float32bits(x.reducer.Loss()))
+		w[protocol.Loss] = int64(math.Float32bits(x.reducer.Loss()))
 	}
 	// Only data-parallel peers have the same state, so each coordinate has its own pair of hashes.
 	hashes := x.words[copy(x.words, w[:]):]
@@ -59,17 +35,17 @@ func (x *stepper) commit(w *controlVector) error {
 		hashes[i] = math.MinInt64
 	}
 	if x.st.compared(x.mesh, world.Rank()) {
-		copy(hashes[2*x.Coordinate:], w[wordHash:wordInverse+1])
+		copy(hashes[2*x.Coordinate:], w[protocol.Hash:protocol.Inverse+1])
 	}
 	if err := world.AllReduce(kernels.Of(x.words), kernels.Max); err != nil {
 		return err
 	}
 	copy(w[:], x.words)
-	for i := 0; i < len(hashes) && (i == 0 || w[wordHash] == ^w[wordInverse]); i += 2 { // keep a pair that differs, if any
-		w[wordHash], w[wordInverse] = hashes[i], hashes[i+1]
+	for i := 0; i < len(hashes) && (i == 0 || w[protocol.Hash] == ^w[protocol.Inverse]); i += 2 { // keep a pair that differs, if any
+		w[protocol.Hash], w[protocol.Inverse] = hashes[i], hashes[i+1]
 	}
 	if modelParallel {
-		x.reducer.SetLoss(math.Float32frombits(uint32(w[wordLoss])))
+		x.reducer.SetLoss(math.Float32frombits(uint32(w[protocol.Loss])))
 	}
 	return nil
 }
@@ -103,8 +79,8 @@ func (x *stepper) sumSquares() error {
 
 // nonFinite returns the error for the NaN or infinity that the reduced control vector w reports, with the rank and
 // the gradient or loss at fault.
-func (x *stepper) nonFinite(w controlVector) *NonFiniteError {
-	odd := w[wordNonFinite]
+func (x *stepper) nonFinite(w protocol.Vector) *NonFiniteError {
+	odd := w[protocol.NonFinite]
 	e := &NonFiniteError{Step: x.st.step + 1, Rank: int(odd >> 32)}
 	module := &x.st.store.Layout.Modules[x.mesh.Positions[e.Rank].Coordinate]
 	switch param := int(odd&(1<<32-1)) - 2; {
@@ -136,14 +112,14 @@ type ignoredTargets struct {
 	samples float64  // after sum: the count divided by the number of targets per sample
 }
 
-// sum all-reduces the ranks' counts of ignored targets. It skips that if the reduced controlVector (all) shows that
+// sum all-reduces the ranks' counts of ignored targets. It skips that if the reduced control vector (all) shows that
 // no rank ignored any. It is collective.
-func (t *ignoredTargets) sum(world *collective.Comm, all *controlVector) error {
-	if all[wordTargets] == 0 {
+func (t *ignoredTargets) sum(world *collective.Comm, all *protocol.Vector) error {
+	if all[protocol.Targets] == 0 {
 		return nil
 	}
 	err := world.AllReduce(kernels.Of(t.count[:]), kernels.Sum)
-	t.samples = float64(t.count[0]) / float64(all[wordTargets])
+	t.samples = float64(t.count[0]) / float64(all[protocol.Targets])
 	return err
 }
 

@@ -158,12 +158,8 @@ func (s *Session) saveEmergency() error {
 		return errEmergencyOver
 	}
 	err := s.beginSaving()
-	switch {
-	case err != nil:
-	case s.st.Foreign != nil:
-		err = s.SaveHeld()
-	default:
-		err = s.saveLast(s.st.after.epoch)
+	if err == nil {
+		err = s.saveNow()
 	}
 	if err != nil && !errors.As(err, new(unsaved)) { // an unsaved error was already reported to the launcher
 		return s.fail(err)

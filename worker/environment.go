@@ -253,7 +253,7 @@ func markOf(secret [control.SecretBytes]byte) string {
 // listen opens the data plane. Its connections outlive an outage of the given length; 0 selects the transport's default.
 func listen(bind, job string, secret [control.SecretBytes]byte, cores int, outage time.Duration) (*tcp.Fabric, error) {
 	return tcp.Listen(tcp.Config{
-		Listen: net.JoinHostPort(bind, "0"), Job: job, Secret: secret, Version: protocol, CRC32C: kernels.CRC32C, Cores: cores,
+		Listen: net.JoinHostPort(bind, "0"), Job: job, Secret: secret, Version: wireVersion, CRC32C: kernels.CRC32C, Cores: cores,
 		Silence: control.ConnectionTimeout(outage),
 	})
 }

@@ -31,9 +31,9 @@ func (s *Session) evaluate(samples int, read Row, score func(sample int, output 
 		return 0, s.fail(errors.New("Evaluate needs a State with a Model"))
 	}
 	defer s.working(s.working(true))
-	call := s.calls
-	s.calls++
-	if s.past {
+	call := s.at.Calls
+	s.at.Calls++
+	if s.at.Past {
 		if value, known, err := s.recall(call); known || err != nil {
 			return value, err
 		}
@@ -44,7 +44,7 @@ func (s *Session) evaluate(samples int, read Row, score func(sample int, output 
 	if err != nil {
 		return 0, s.fail(err)
 	}
-	if !s.past {
+	if !s.at.Past {
 		s.remember(call, means[0])
 	}
 	return means[0], nil

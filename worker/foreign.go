@@ -77,23 +77,31 @@ func (s *Session) SaveHeld() error {
 	if s.err != nil || s.p.saves.Dir == "" {
 		return s.err
 	}
+	if err := s.saveNow(); err != nil {
+		return s.fail(err)
+	}
+	return nil
+}
+
+// saveNow writes a blocking checkpoint of the newest step that can be saved. It is collective.
+func (s *Session) saveNow() error {
+	if s.st.Foreign == nil {
+		return s.saveLast()
+	}
 	step, _, err := s.assignHeld()
 	if errors.As(err, new(unsaved)) && s.rank == 0 {
-		s.p.notSaved(s.meta(s.st.after.epoch), err, false, "")
+		s.p.notSaved(s.meta(), err, false, "")
 	}
 	if err == nil && step >= 0 {
 		done := s.st.step
 		s.st.step = step
-		err = s.saveLast(s.st.after.epoch)
+		err = s.saveLast()
 		s.st.step = done
 	}
 	if own, _ := s.st.Foreign.Held(); s.p.self.KeepRanks && (err == nil || errors.As(err, new(unsaved))) {
 		s.p.emergency.covered.Store(int64(s.p.phases.steps() + own)) // a rank that is ahead must not ask for another attempt
 	}
-	if err != nil {
-		return s.fail(err)
-	}
-	return nil
+	return err
 }
 
 // rollBack resets the step count to that of the program's latest snapshot, if another framework trains the state

@@ -18,8 +18,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/sys/startup"
 )
 
-// protocol is the wire version, which must match on all ranks.
-const protocol = "gorun/1"
+// wireVersion is the wire version, which must match on all ranks.
+const wireVersion = "gorun/1"
 
 // Timeouts for process startup and shutdown.
 const (

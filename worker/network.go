@@ -237,44 +237,20 @@ func (s *Session) watchLinks() error {
 	return err
 }
 
-// predictSums returns the expected time to all-reduce all gradients.
+// predictSums returns the expected time of a step's all-reduces.
 func (s *Session) predictSums() time.Duration {
-	return topology.Select(s.comm.World(), topology.Collective{Kind: topology.AllReduce}, int64(bucketBytes(s.st)), s.links).Time
-}
-
-// markLinks sets the flag in this rank's control vector that makes all ranks measure the links between hosts after
-// the step, if a measurement is due.
-func (s *Session) markLinks(w *controlVector) {
-	if s.watch.Due() {
-		w[wordLinks] = 1
-	}
+	return topology.Select(s.comm.World(), topology.Collective{Kind: topology.AllReduce}, s.reducedBytes(), s.links).Time
 }
 
 // checkLinks measures the bandwidth between hosts. It runs between two steps. If a link has changed speed and the
-// collective algorithms were chosen from measured costs, checkLinks marks those costs as outdated. Session.replan
+// collective algorithms were chosen from measured costs, checkLinks marks those costs as outdated. leaveIfDue
 // then ends the session after the loop body. It is collective.
-func (s *Session) checkLinks() {
+func (s *Session) checkLinks() error {
 	s.p.doing.Set(steptime.Waits)
 	defer s.p.doing.Set(steptime.Works)
 	changed, err := s.watch.Measure()
-	if err != nil {
-		s.fail(err)
-	}
 	if changed {
 		s.p.links.Invalidate()
 	}
-}
-
-// replan ends the session if checkLinks has found that a link between hosts changed speed. The next session then
-// measures the communication costs and selects its collective algorithms again. It is collective.
-func (s *Session) replan() {
-	if !s.p.links.Outdated() || s.err != nil {
-		return
-	}
-	s.p.doing.Set(steptime.Waits)
-	err := s.comm.Barrier() // the next generation would interrupt a rank that is still in the loop's body
-	if err == nil {
-		err = restartError{"a link has changed: the ranks select their algorithms again"}
-	}
-	s.fail(err)
+	return err
 }

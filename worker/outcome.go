@@ -1,18 +1,20 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/protocol"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
-// ErrResized is returned by EndStep on all ranks when the job is resized. The training function should return it.
+// ErrResized is returned by EndStep on all ranks when the job is resized, or when the same ranks start a new
+// generation because a link has changed speed. The training function should return it.
 var ErrResized = errPlanned
 
 // An Outcome describes a step that this rank has applied with another framework, such as PyTorch (see [Foreign]).
@@ -93,36 +95,28 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 	if err != nil {
 		if o.Snapshot {
 			o.Samples *= s.size
-			s.reportOutcome(o, s.totals(o))
+			s.hold(o.report(s.totals(o)), b)
+			s.release()
 		}
 		return s.fail(err)
 	}
-	if err := s.repairReplicated(all); err != nil {
-		return s.fail(err)
+	do := s.decide(all, protocol.Step{
+		Number: s.st.step, NoSnapshot: int(sums[totalSnapshots]) < s.size,
+		// Without BeginEpoch, the end of an epoch is detected only at the first step of the next.
+		AtLimit: sums[totalBeyond] > 0 || s.atMaxSteps(),
+	})
+	if do.Repair && s.verifier != nil {
+		if err := s.repairReplicated(); err != nil {
+			return s.fail(err)
+		}
 	}
-	s.saving.stale = int(sums[totalSnapshots]) < s.size
-	pauses := sums[totalBeyond] > 0 // without BeginEpoch, the end of an epoch is detected only at the first step of the next
-	pauses = pauses || s.atMaxSteps()
-	switch {
-	case all[wordStop] != 0:
-		err = s.SaveHeld()
-	case !pauses:
-		err = s.checkpoint(Step{Epoch: s.st.after.epoch}, all)
+	err = s.concludeStep(do, o.report(sums), b)
+	s.release()
+	err = cmp.Or(err, s.leaveIfDue())
+	if do.Next == protocol.MeasureLinks && errors.As(err, new(restartError)) {
+		return ErrResized // no rank has failed, so the program must not treat this as a failure
 	}
-	b.Record(steptime.Save)
-	s.reportOutcome(o, sums)
-	switch {
-	case err != nil:
-		return s.fail(err)
-	case all[wordStop] != 0:
-		return s.fail(ErrStopped)
-	case pauses:
-		return s.fail(s.pause())
-	case all[wordGeneration] > int64(s.gen.ID) && !s.saving.stale:
-		s.abreast = true
-		return s.fail(ErrResized)
-	}
-	return nil
+	return err
 }
 
 // BeginEpoch sets the epoch, counted from 1, of a Foreign state's next step. If that epoch is beyond --stop-after,
@@ -135,12 +129,12 @@ func (s *Session) BeginEpoch(epoch int) error {
 }
 
 // exchangeOutcome performs the communication of EndStep. It calls the function meet, and then all-reduces the
-// step's controlVector and totals. It is collective.
-func (s *Session) exchangeOutcome(o Outcome, meet func() error) (all controlVector, sums totals, err error) {
+// step's control vector and totals. It is collective.
+func (s *Session) exchangeOutcome(o Outcome, meet func() error) (all protocol.Vector, sums totals, err error) {
 	if s.ctx.Err() != nil { // a single rank has no collective that would fail
 		return all, sums, context.Cause(s.ctx)
 	}
-	all, sums = s.controlVector(), s.totals(o)
+	all, sums = s.vote(), s.totals(o)
 	s.Waiting(true)
 	defer s.Waiting(false)
 	if err = meet(); err == nil {
@@ -152,20 +146,12 @@ func (s *Session) exchangeOutcome(o Outcome, meet func() error) (all controlVect
 	return all, sums, err
 }
 
-func (s *Session) reportOutcome(o Outcome, sums totals) {
-	r := control.Report{
-		Member: s.p.self.ID, Rank: s.rank, Generation: s.gen.ID, Size: s.size, T: float64(time.Now().UnixMicro()) / 1e6,
-		Step: s.st.step, Steps: o.Steps, Epoch: o.Epoch, Samples: int(sums[totalSamples]), NoLoss: sums[totalWeight] == 0,
-		Epochs: o.Epochs, StepOfEpoch: o.StepOfEpoch, StepsPerEpoch: o.StepsPerEpoch, Skipped: o.Skipped,
+// report returns the step's report, given its totals over all ranks.
+func (o Outcome) report(sums totals) control.Report {
+	return control.Report{
+		Steps: o.Steps, Epoch: o.Epoch, Epochs: o.Epochs, StepOfEpoch: o.StepOfEpoch, StepsPerEpoch: o.StepsPerEpoch, Skipped: o.Skipped,
+		Samples: int(sums[totalSamples]), Loss: sums[totalLoss] / sums[totalWeight], NoLoss: sums[totalWeight] == 0,
 	}
-	loss := sums[totalLoss] / sums[totalWeight]
-	if r.NotFinite = math.IsNaN(loss) || math.IsInf(loss, 0); !r.NotFinite {
-		r.Loss = loss
-	}
-	r.Histograms = s.histograms()
-	s.ownTimings.Close(&r)
-	s.hold(r)
-	s.release()
 }
 
 // Replicated is the state of a program that trains with another framework (see [Foreign]) and whose snapshots are
@@ -205,7 +191,7 @@ func (s *Session) NotFinite(rank int, what string) error {
 func (s *Session) Verifies() bool { return s.p.guards.VerifyEvery > 0 }
 
 // prepareReplicated sets up the check that all ranks have the same snapshot of a Replicated state. The ranks
-// compare a hash of the latest snapshot in the step's controlVector.
+// compare a hash of the latest snapshot in the step's control vector.
 func (s *Session) prepareReplicated(o Outcome) {
 	r, ok := s.st.Foreign.(Replicated)
 	if !ok {
@@ -227,9 +213,9 @@ func (s *Session) prepareReplicated(o Outcome) {
 
 // repairReplicated overwrites any snapshot that differs from the majority's. The job fails if the difference keeps
 // recurring, or if there is no majority. It is collective.
-func (s *Session) repairReplicated(all controlVector) error {
+func (s *Session) repairReplicated() error {
 	r, ok := s.st.Foreign.(Replicated)
-	if !ok || !s.verifier.differs(all) {
+	if !ok {
 		return nil
 	}
 	splits, err := s.splits()

@@ -15,6 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/protocol"
 	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
@@ -28,7 +29,7 @@ const mostResults = 10_000
 // Evaluate returns its earlier results, and Save, Log and exports do nothing. The program should skip its other
 // side effects too.
 func (s *Session) Replaying() bool {
-	return s.replay != nil || s.sampler != nil && s.series < s.st.position.Series.Number
+	return s.replay != nil || s.sampler != nil && s.at.Series < s.st.position.Series.Number
 }
 
 // recorded runs a collective call, such as Evaluate or Mean, and returns its result. Outside of loops over Steps,
@@ -37,17 +38,17 @@ func (s *Session) Replaying() bool {
 func (s *Session) recorded(call func() (float64, error)) (float64, error) {
 	if s.replay == nil {
 		x, err := call()
-		if err == nil && !s.inLoop && len(s.results) < mostResults {
+		if err == nil && s.at.Place == protocol.BetweenLoops && len(s.results) < mostResults {
 			s.results = append(s.results, x)
 		}
 		return x, err
 	}
-	if s.calls == len(s.replay.Results) {
+	if s.at.Calls == len(s.replay.Results) {
 		return 0, s.fail(BadInput(fmt.Errorf("phase %d has finished with %d results of Evaluate and Mean, and the program asks for more: "+
-			"resume with the same program and flags", s.p.phases.at+1, s.calls)))
+			"resume with the same program and flags", s.p.phases.at+1, s.at.Calls)))
 	}
-	s.calls++
-	return math.Float64frombits(s.replay.Results[s.calls-1]), nil
+	s.at.Calls++
+	return math.Float64frombits(s.replay.Results[s.at.Calls-1]), nil
 }
 
 func (f *phase) validated() map[string]float64 {
@@ -153,7 +154,7 @@ func (p *process) replay(ctx context.Context, st *State, train func(context.Cont
 		return errors.Join(err, fabric.Close())
 	}
 	comm := collective.New(mesh, topology.World{Hosts: []int{0}}, 0, collective.Options{Lanes: lanes})
-	s := &Session{p: p, ctx: ctx, gen: p.next, size: 1, mesh: mesh, comm: comm, st: shadow, past: true, replay: f}
+	s := &Session{p: p, ctx: ctx, gen: p.next, size: 1, mesh: mesh, comm: comm, st: shadow, at: protocol.Position{Past: true}, replay: f}
 	if rank, ranked := p.next.Rank(p.self.ID); ranked && !f.Collective {
 		s.rank, s.size = rank, len(p.next.Members)
 	}

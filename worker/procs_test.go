@@ -31,10 +31,10 @@ func testLimitProcs(t *testing.T) {
 	}
 	s.limitProcs(true)
 	want(1, "training")
-	s.saving.open = true
+	s.saving.Open = true
 	s.limitProcs(true)
 	want(2, "writing a checkpoint")
-	s.saving.open = false
+	s.saving.Open = false
 	s.limitProcs(false)
 	want(2, "afterwards")
 

@@ -10,6 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 	"github.com/gorun-ml/gorun/worker/internal/input"
+	"github.com/gorun-ml/gorun/worker/internal/protocol"
 	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 )
 
@@ -29,7 +30,7 @@ type counters struct {
 	BadInRow, Skipped, Rollbacks, BadStep int64
 	ScaleExponent, ScaleSteps             int64
 	Position                              [input.PositionWords]int64
-	Stage                                 stage
+	Stage                                 protocol.Stage
 	Epoch, Weight                         int64
 	Loss                                  float64
 	Update                                update

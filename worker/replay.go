@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/protocol"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -21,34 +22,19 @@ import (
 //	s.Evaluate(…)                        // after a loop that an earlier generation has left behind,
 //	s.Log(…)                             // scores are remembered, and nothing is logged or saved again
 
-// stage is the point in the training loop that the program has reached since the last step was applied.
-type stage int64
-
-const (
-	inBody    stage = iota // in the part of the loop body that follows Train
-	afterBody              // after the loop body
-	nextStep               // the next step was begun
-)
-
 // lastStepInfo describes the last applied step, for use by the next generation.
 type lastStepInfo struct {
-	stage  stage
+	stage  protocol.Stage
 	led    bool // this rank has been rank 0 since that step, so it did the once-per-job work
 	epoch  int
 	weight int
 	loss   float64
 }
 
-// applied records that step was applied with the given loss, and that the rest of its loop body has not run yet.
-func (s *Session) applied(step Step, loss float64) {
-	s.st.after = lastStepInfo{led: s.rank == 0, epoch: step.Epoch, weight: step.Weight, loss: loss}
-	s.resumes = nextStep + 1
-}
-
 // again returns the last applied step, and reports whether Steps must yield it once more. That is the case if the
 // step belongs to the current loop, and a failure or a stop interrupted its loop body in an earlier generation.
 func (s *Session) again(total int) (step Step, ok bool) {
-	ok = s.resumes == inBody && s.st.step > s.st.position.Series.Step && s.st.step <= total
+	ok = s.at.RepeatsStep(s.st.step, s.st.position.Series.Step, total)
 	return Step{Number: s.st.step - 1, Epoch: s.st.after.epoch, Weight: s.st.after.weight, Samples: s.repeated, Again: true}, ok
 }
 
@@ -57,7 +43,7 @@ func (s *Session) again(total int) (step Step, ok bool) {
 // Steps must first repeat the last step's interrupted loop body.
 func (s *Session) moveOn(total int) {
 	if _, again := s.again(total); !again && s.st.step < total && !s.st.record.stoppedEarly() {
-		s.st.after.stage = nextStep
+		s.st.after.stage = protocol.NextStep
 	}
 }
 
@@ -67,24 +53,8 @@ func (s *Session) completed() {
 	if s.err != nil {
 		return
 	}
-	s.st.after.stage = afterBody
-	if s.leaving {
-		if err := s.shrinksTooFar(); err != nil {
-			s.fail(err)
-			return
-		}
-		s.abreast = true
-		s.fail(errPlanned)
-	}
-	s.replan()
-}
-
-// leftLoop records the end of a loop over Steps. total is the number of steps applied once that loop is complete.
-// If the job has already applied or started a later step, the code after this loop has run before a restart.
-// leftLoop then sets s.past, so that logging and saving are not repeated.
-func (s *Session) leftLoop(epochs, total int) {
-	s.past = total < s.st.step || total == s.st.step && s.st.step > 0 && s.resumes == nextStep
-	s.loop, s.calls = epochs, 0
+	s.st.after.stage = protocol.AfterBody
+	_ = s.leaveIfDue() // the loop checks s.err
 }
 
 // A score is a result of Evaluate between two loops over Steps.
@@ -102,10 +72,10 @@ const mostScores = 1000
 // remember stores the result of an Evaluate call, so that a later generation that repeats the call gets the same
 // result. call counts the calls since the last loop over Steps.
 func (s *Session) remember(call int, value float64) {
-	if s.loop == 0 {
+	if s.at.Epochs == 0 {
 		return
 	}
-	now := score{s.series, s.loop, call, strconv.FormatFloat(value, 'g', -1, 64)}
+	now := score{s.at.Series, s.at.Epochs, call, strconv.FormatFloat(value, 'g', -1, 64)}
 	s.st.scores = slices.DeleteFunc(s.st.scores, func(o score) bool { return o.Series == now.Series && o.Epochs == now.Epochs && o.Call == now.Call })
 	s.st.scores = append(s.st.scores, now)
 	s.st.scores = s.st.scores[max(0, len(s.st.scores)-mostScores):]
@@ -114,10 +84,10 @@ func (s *Session) remember(call int, value float64) {
 // recall returns the result that the same Evaluate call had before the training function was restarted, if any rank
 // has it. It is collective.
 func (s *Session) recall(call int) (value float64, known bool, err error) {
-	at := slices.IndexFunc(s.st.scores, func(o score) bool { return o.Series == s.series && o.Epochs == s.loop && o.Call == call })
+	at := slices.IndexFunc(s.st.scores, func(o score) bool { return o.Series == s.at.Series && o.Epochs == s.at.Epochs && o.Call == call })
 	if at < 0 && s.Replaying() { // the job resumed with different Epochs for a finished loop
 		for i, o := range s.st.scores {
-			if o.Series == s.series && o.Call == call {
+			if o.Series == s.at.Series && o.Call == call {
 				at = i
 			}
 		}
@@ -156,7 +126,7 @@ type aftermathNote struct {
 
 func (st *State) noteAftermath(m checkpoint.Meta) {
 	a := st.after
-	text, _ := json.Marshal(aftermathNote{a.stage != inBody, a.weight, strconv.FormatFloat(a.loss, 'g', -1, 64)}) // cannot fail
+	text, _ := json.Marshal(aftermathNote{a.stage != protocol.InBody, a.weight, strconv.FormatFloat(a.loss, 'g', -1, 64)}) // cannot fail
 	m.Extra[aftermathKey] = string(text)
 	if len(st.scores) > 0 {
 		text, _ = json.Marshal(st.scores) // cannot fail
@@ -167,7 +137,7 @@ func (st *State) noteAftermath(m checkpoint.Meta) {
 // restoreAftermath loads the last step's loss and loop progress, and the stored Evaluate results, from a
 // checkpoint's metadata (see noteAftermath). For checkpoints without them, the loop body counts as finished.
 func (st *State) restoreAftermath(m checkpoint.Meta) error {
-	st.after, st.scores = lastStepInfo{stage: afterBody, epoch: m.Epoch}, nil
+	st.after, st.scores = lastStepInfo{stage: protocol.AfterBody, epoch: m.Epoch}, nil
 	text, ok := m.Extra[aftermathKey]
 	if !ok {
 		return nil
@@ -177,7 +147,7 @@ func (st *State) restoreAftermath(m checkpoint.Meta) error {
 		return err
 	}
 	if !note.Completed {
-		st.after.stage = inBody
+		st.after.stage = protocol.InBody
 	}
 	st.after.weight = note.Weight
 	var err error

@@ -41,7 +41,7 @@ func (s *Session) logProfile() {
 // histograms returns histograms of the parameters on rank 0, if they are due after the step just applied.
 func (s *Session) histograms() *control.Histograms {
 	pace := &s.p.histograms
-	if s.rank != 0 || pace.Every == 0 {
+	if s.rank != 0 || pace.Every == 0 || s.st.Model == nil && s.st.Foreign == nil {
 		return nil
 	}
 	replicated, ok := s.st.Foreign.(Replicated)
@@ -137,7 +137,7 @@ type values struct {
 // take effect, so use Mean to average a value over the ranks first. An invalid name or value is dropped with a
 // warning.
 func (s *Session) Report(name string, value float64) {
-	if s.rank == 0 && !s.past {
+	if s.rank == 0 && !s.at.Past {
 		s.note(name, value)
 	}
 }
@@ -195,9 +195,16 @@ func (s *Session) note(name string, value float64) {
 	v.latest[name], v.step[name], v.fresh[name] = value, value, true
 }
 
-// hold queues a step's report to the launcher. Rank 0 delays it until the next step begins, because the program may
+// hold completes the last step's report. Rank 0 delays it until the next step begins, because the program may
 // add metrics to it. Other ranks send it immediately.
-func (s *Session) hold(r control.Report) {
+func (s *Session) hold(r control.Report, timings *steptime.Timer) {
+	r.Member, r.Rank, r.Generation, r.Size = s.p.self.ID, s.rank, s.gen.ID, s.size
+	r.Step, r.T = s.st.step, float64(time.Now().UnixMicro())/1e6
+	if r.NoLoss || math.IsNaN(r.Loss) || math.IsInf(r.Loss, 0) {
+		r.NotFinite, r.Loss = true, 0
+	}
+	r.Histograms = s.histograms()
+	timings.Close(&r)
 	s.p.phases.renumber(&r)
 	s.held = r
 	if s.rank != 0 {
@@ -241,27 +248,18 @@ func (s *Session) finalValues() *control.Values {
 	return &final
 }
 
-// report builds the report of an applied or skipped step, with its loss, gradient norm and timings, and queues it
-// for the launcher.
-func (s *Session) report(step Step, loss float64, skipped bool) {
+// stepReport returns the report of a step that Train has applied or skipped.
+func (s *Session) stepReport(step Step, loss float64, skipped bool) control.Report {
 	from := s.shares.From
 	_, _, done := s.shares.Find(from, step.Number, s.replicas())
 	r := control.Report{
-		Member: s.p.self.ID, Rank: s.rank, Generation: s.gen.ID, Size: s.size,
-		T: float64(time.Now().UnixMicro()) / 1e6, Step: step.Number + 1, Steps: s.shares.Total(from, s.replicas()),
+		Steps: s.shares.Total(from, s.replicas()),
 		Epoch: step.Epoch + 1, Epochs: s.shares.Epochs,
 		StepOfEpoch: done + 1, StepsPerEpoch: s.shares.StepsInEpoch(from, step.Epoch, s.replicas()), Samples: step.Weight,
-		Skipped: skipped,
-	}
-	r.NoLoss = s.stepper.ignored.all(step.Weight)
-	if r.NotFinite = r.NoLoss || math.IsNaN(loss) || math.IsInf(loss, 0); !r.NotFinite {
-		r.Loss = loss
+		Skipped: skipped, Loss: loss, NoLoss: s.stepper.ignored.all(step.Weight),
 	}
 	if !math.IsInf(s.stepper.norm, 0) && !math.IsNaN(s.stepper.norm) {
 		r.GradNorm = s.stepper.norm
 	}
-	r.Histograms = s.histograms()
-	s.watch.Step(s.stepper.timings.Blocked())
-	s.stepper.timings.Close(&r)
-	s.hold(r)
+	return r
 }

@@ -56,7 +56,7 @@ func (s *Session) shrinksTooFar() error {
 	}
 	then := "nothing is saved without --checkpoint"
 	if s.p.saves.Dir != "" {
-		if err := s.saveLast(s.st.after.epoch); err != nil {
+		if err := s.saveLast(); err != nil {
 			return err
 		}
 		then = fmt.Sprintf("step %d is saved: resume with %d ranks or more", s.st.step, needs)

@@ -86,15 +86,15 @@ func (st *State) scaleBatch(p Sampler, size int) Sampler {
 func (s *Session) enterSeries(p Sampler) (current bool) {
 	st, before := s.st, s.sampler
 	otherData := before != nil && !sameTrajectory(*before, p)
-	if otherData || before != nil && s.loop >= p.Epochs {
-		s.series++
+	if otherData || before != nil && s.at.Epochs >= p.Epochs {
+		s.at.Series++
 	}
 	s.sampler = &p
-	if s.series < st.position.Series.Number {
+	if s.at.Series < st.position.Series.Number {
 		return false
 	}
-	if s.series > st.position.Series.Number {
-		next := input.Series{Number: s.series, Step: st.step}
+	if s.at.Series > st.position.Series.Number {
+		next := input.Series{Number: s.at.Series, Step: st.step}
 		if st.step > 0 {
 			next.Epoch = st.after.epoch + 1
 		}

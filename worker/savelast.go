@@ -13,6 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/protocol"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -20,10 +21,10 @@ import (
 // checkpoint cannot be written, the program continues, because it may save its model elsewhere. saveEnd then tries
 // again. It is collective.
 func (s *Session) saveLoop() {
-	if s.err != nil || s.p.saves.Dir == "" || s.past || s.st.step == 0 || s.st.incomplete != "" {
+	if s.err != nil || s.p.saves.Dir == "" || s.at.Past || s.st.step == 0 || s.st.incomplete != "" {
 		return
 	}
-	if err := s.saveLast(s.st.after.epoch); err != nil && !errors.As(err, new(unsaved)) {
+	if err := s.saveLast(); err != nil && !errors.As(err, new(unsaved)) {
 		s.fail(err)
 	}
 }
@@ -36,31 +37,31 @@ func (s *Session) saveEnd() error {
 		if len(s.st.Extra) > 0 {
 			s.p.saved.Store(nil) // the program may have changed Extra since its last loop
 		}
-		return s.saveLast(s.st.after.epoch)
+		return s.saveLast()
 	case s.st.Model == nil && s.st.Foreign == nil && s.st.step > 0:
 		if err := s.beginSaving(); err != nil {
 			return err
 		}
-		return s.saveLast(0)
+		return s.saveLast()
 	}
 	return nil
 }
 
 // saveLast writes a required checkpoint at the end of training. The state does not change meanwhile, so it is
 // written without a copy. It is collective.
-func (s *Session) saveLast(epoch int) error {
+func (s *Session) saveLast() error {
 	e := &s.p.emergency
 	e.writing.Store(true)
 	defer e.writing.Store(false)
 	defer s.showProgress()()
-	err := s.writeLast(epoch)
+	err := s.writeLast()
 	if failed, ok := errors.AsType[unsaved](err); ok {
 		deleted, lost := s.broadcastBool(failed.rank, errors.Is(err, fs.ErrNotExist))
 		if lost != nil {
 			return lost
 		}
 		if deleted { // the directory may have been deleted during the write
-			err = s.writeLast(epoch)
+			err = s.writeLast()
 		}
 	}
 	switch {
@@ -148,16 +149,16 @@ func (s *Session) showProgress() (end func()) {
 }
 
 // writeLast writes and publishes the checkpoint for saveLast, which handles the reporting and the fallback.
-func (s *Session) writeLast(epoch int) error {
+func (s *Session) writeLast() error {
 	v, w := &s.saving, s.p.saver
 	s.p.doing.Set(steptime.Saves)
 	defer s.p.doing.Set(steptime.Works)
-	under := v.open && v.meta.Step == s.jobStep() // a checkpoint of this step is already being written
+	under := v.Open && v.meta.Step == s.jobStep() // a checkpoint of this step is already being written
 	began := time.Now()
 	if under {
 		began = s.p.took
 	}
-	if v.open && !under {
+	if v.Open && !under {
 		w.Drop() // it would only delay the final checkpoint
 	}
 	if err := w.Wait(s.ctx); err != nil {
@@ -166,14 +167,14 @@ func (s *Session) writeLast(epoch int) error {
 	if err := s.prepareSave(); err != nil {
 		return err
 	}
-	v.meta = s.meta(epoch)
+	v.meta = s.meta()
 	if !under {
 		if done, err := s.broadcastBool(0, s.p.isSaved(v.meta) && !isDeleted(s.p.saved.Load().Path)); done || err != nil {
 			s.amend(err)
 			return err
 		}
 	}
-	v.open, v.owed = false, false
+	v.Open, v.Owed = false, false
 	var sums []checkpoint.Sum
 	var err error
 	if under {
@@ -231,7 +232,7 @@ func isDeleted(path string) bool {
 // body.
 func (s *Session) amend(err error) {
 	v := &s.saving
-	if err == nil && s.rank == 0 && v.sums != nil && s.st.after.stage != inBody {
+	if err == nil && s.rank == 0 && v.sums != nil && s.st.after.stage != protocol.InBody {
 		_, _ = s.p.archive.Publish(s.ctx, v.meta, v.sums, s.p.current(s.gen.ID))
 	}
 }
@@ -330,11 +331,11 @@ func (s *Session) saveAtLimit() error {
 		defer s.Waiting(false)
 		return s.comm.Barrier()
 	case s.st.Foreign != nil:
-		return s.SaveHeld()
+		return s.saveNow()
 	case s.st.Model == nil:
 		if err := s.beginSaving(); err != nil {
 			return err
 		}
 	}
-	return s.saveLast(s.st.after.epoch)
+	return s.saveLast()
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/internal/input"
+	"github.com/gorun-ml/gorun/worker/internal/protocol"
 	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 	"github.com/gorun-ml/gorun/worker/probe"
@@ -34,22 +35,12 @@ const settleWithin = 10 * time.Second
 // cannot be trusted, because this process may have been suspended and replaced in the meantime.
 const staleAfter = time.Second
 
-// saving tracks a session's background checkpoints, and is the same on all ranks. After each step, the
-// controlVector tells all ranks whether any is still writing. At most one checkpoint is in progress:
-//
-//	step     t           t+1 … t+k              t+k+1
-//	ranks    copy their  control vector: some   all are done: ranks exchange checksums,
-//	         shards      are still writing      and rank 0 publishes
-//
-// A checkpoint that becomes due meanwhile is taken after the first step at which no rank is busy.
+// saving tracks a session's checkpoints.
 type saving struct {
+	protocol.Checkpoints
 	shard *checkpoint.Shard
-	open  bool // a checkpoint was taken and is not yet published
 	meta  checkpoint.Meta
 	sums  []checkpoint.Sum // on rank 0: checksums of the latest checkpoint it began to publish
-	owed  bool             // a checkpoint is due
-	stale bool             // a foreign state has no snapshot of this step, so the checkpoint must wait
-	early bool             // publishSoon began publishing after the control vector reported no rank busy
 	tried int              // the step of the last checkpoint that publishSoon waited for; it waits only once per checkpoint
 	taken int              // number of background checkpoints
 	held  time.Duration    // total time for which they delayed steps
@@ -186,63 +177,53 @@ func (s *Session) endSaving(err error) {
 		return
 	}
 	broken := lost(err) && !errors.Is(err, errPlanned)
-	if v.open || v.owed || broken && w.Busy() {
+	if v.Open || v.Owed || broken && w.Busy() {
 		s.p.save.Store(true)
 	}
-	if v.open || broken {
+	if v.Open || broken {
 		w.Drop()
 	}
 }
 
-// markSaving records in w, the flags that the ranks all-reduce in each step, whether this rank requests a
-// checkpoint and whether it is still writing the previous one. Only rank 0's clock decides when a time-based
-// checkpoint is due.
-func (s *Session) markSaving(w *controlVector) {
-	s.saving.early = false
+// markSaving reports whether this rank requests a checkpoint in the current step, and whether it is still writing
+// the previous one. Only rank 0's clock decides when a time-based checkpoint is due.
+func (s *Session) markSaving() (requests, writing bool) {
+	s.saving.Publishing = false
 	every := s.p.saves.Interval
-	if s.p.save.Load() || s.rank == 0 && every > 0 && !s.saving.owed && time.Since(s.p.took) >= every {
-		w[wordCheckpoint] = 1
-	}
-	if s.p.saver != nil && s.p.saver.Busy() {
-		w[wordSaving] = int64(s.rank) + 1
-	}
+	requests = s.p.save.Load() || s.rank == 0 && every > 0 && !s.saving.Owed && time.Since(s.p.took) >= every
+	return requests, s.p.saver != nil && s.p.saver.Busy()
 }
 
 // checkpoint starts or publishes a checkpoint after a step, as needed. All ranks make the same decision.
-func (s *Session) checkpoint(step Step, all controlVector) error {
-	if all[wordCheckpoint] != 0 {
+func (s *Session) checkpoint(do protocol.Actions) error {
+	if do.Save.Requested {
 		s.p.save.Store(false)
 	}
-	c, v := s.p.saves, &s.saving
-	if c.Dir == "" {
+	switch {
+	case s.p.saves.Dir == "":
 		return nil
+	case do.Next == protocol.Stop:
+		return s.saveNow()
 	}
-	if all[wordStop] != 0 {
-		return s.saveLast(step.Epoch)
-	}
-	due := c.Every > 0 && s.st.step%c.Every == 0 || all[wordCheckpoint] != 0
-	free := all[wordSaving] == 0
-	if !free && due && v.owed && !s.p.told {
+	v := &s.saving
+	action := v.Advance(do.Save)
+	if action == protocol.Overrun && !s.p.told {
 		s.p.told = true
 		s.Log("rank %d is still writing a checkpoint after %d steps: checkpoints are skipped until it finishes",
-			all[wordSaving]-1, s.jobStep()-v.meta.Step)
+			do.Save.Writer, s.jobStep()-v.meta.Step)
 	}
-	v.owed = v.owed || due
-	if !free || v.early || !v.open && !v.owed {
+	if action == protocol.Wait || action == protocol.Overrun {
 		return nil
 	}
 	start := time.Now()
 	defer func() { v.held += time.Since(start) }()
-	if v.open {
+	if action == protocol.Publish {
 		return s.publishWritten() // rank 0 then counts as busy until it has published
-	}
-	if v.stale {
-		return nil
 	}
 	if err := s.prepareSave(); err != nil {
 		return err
 	}
-	v.owed, v.open, v.meta = false, true, s.meta(step.Epoch)
+	v.Owed, v.Open, v.meta = false, true, s.meta()
 	s.p.took = start
 	v.taken++
 	return s.p.saver.Save(s.try(), v.shard)
@@ -256,7 +237,7 @@ func (s *Session) try() checkpoint.Try {
 func (s *Session) publishWritten() error {
 	v := &s.saving
 	sums, err := s.p.saver.Taken()
-	v.open = false
+	v.Open = false
 	all, failed, lost := s.exchange(sums, err)
 	switch {
 	case lost != nil:
@@ -275,7 +256,7 @@ func (s *Session) publishWritten() error {
 
 // publishNow waits for the checkpoint in progress and publishes it. It is collective.
 func (s *Session) publishNow() error {
-	if !s.saving.open {
+	if !s.saving.Open {
 		return nil
 	}
 	s.p.doing.Set(steptime.Saves)
@@ -292,7 +273,7 @@ func (s *Session) publishNow() error {
 // unpublished. It is collective.
 func (s *Session) publishSoon() error {
 	v := &s.saving
-	if !v.open || v.tried == v.meta.Step {
+	if !v.Open || v.tried == v.meta.Step {
 		return nil
 	}
 	v.tried = v.meta.Step
@@ -308,7 +289,7 @@ func (s *Session) publishSoon() error {
 	if err := s.comm.AllReduce(kernels.Of(busy), kernels.Max); err != nil || busy[0] != 0 {
 		return err
 	}
-	v.early = true
+	v.Publishing = true
 	return s.publishWritten()
 }
 
@@ -400,10 +381,10 @@ func (p *process) durable(path string, m checkpoint.Meta, began time.Time, backg
 	p.job.Saved(context.Background(), s) // best effort; only a hint in the verdict depends on it
 }
 
-func (s *Session) meta(epoch int) checkpoint.Meta {
+func (s *Session) meta() checkpoint.Meta {
 	m := checkpoint.Meta{
 		Job: s.p.name, Run: s.p.mark, Lineage: s.st.lineage, Generation: s.p.gen.Load(), Ranks: s.size,
-		Step: s.jobStep(), Epoch: s.p.phases.epochs() + epoch, Extra: map[string]string{}, Divided: s.st.sharded(),
+		Step: s.jobStep(), Epoch: s.p.phases.epochs() + s.st.after.epoch, Extra: map[string]string{}, Divided: s.st.sharded(),
 	}
 	maps.Copy(m.Extra, s.notes())
 	noteExperiment(m.Extra, s.p.saves)

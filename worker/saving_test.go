@@ -91,7 +91,7 @@ func TestCheckpointsByTime(t *testing.T) {
 	taken := map[int][]int{} // step -> ranks
 	errs, c, _ := undergo(t, 3, p, control.Checkpointing{Dir: dir, Interval: time.Nanosecond, Keep: 1000}, func(r *Rank, s *Session, step int) {
 		idle(r)
-		if s.saving.open {
+		if s.saving.Open {
 			mu.Lock()
 			defer mu.Unlock()
 			if ranks := taken[s.saving.meta.Step]; !slices.Contains(ranks, s.rank) {

@@ -12,12 +12,13 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/internal/input"
 	"github.com/gorun-ml/gorun/worker/internal/linkmon"
+	"github.com/gorun-ml/gorun/worker/internal/protocol"
 	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // lanes is the number of collective operations that a session can run concurrently, each on its own
-// collective.Lane. Lane 0 carries the controlVector and the program's collectives. The other lanes carry gradient
+// collective.Lane. Lane 0 carries the control vector and the program's collectives. The other lanes carry gradient
 // buckets.
 const lanes = 4
 
@@ -48,24 +49,15 @@ type Session struct {
 	whole      wholeWeights
 	verifier   *stateVerifier // nil if the state is not verified
 	repairs    int            // number of repairs of a Replicated state
+	at         protocol.Position
 	summary    []string
 	bundle     *control.Bundle // the last export
-	abreast    bool            // all ranks end the session after the same step
-	leaving    bool            // the session ends once the loop body has finished
-	resumes    stage           // where earlier generations stopped; past nextStep once this one has applied a step
-	repeats    bool            // the current step is a repeat
-	past       bool            // the program is repeating code that an earlier generation has completed
-	loop       int             // Epochs of the last loop over Steps that has ended; 0 for none, or in a loop
 	sampler    *Sampler        // of the last loop over Steps that has begun; nil before the first
-	series     int             // series number of that loop
 	results    []float64       // of Evaluate and Mean outside of loops, for a replay of this phase
-	inLoop     bool
-	skipped    []string // paths that Save skipped since the last loop began, because past was set
-	replay     *phase   // the finished phase that the program is repeating; nil in any other session
-	calls      int      // Evaluate calls since the last loop
+	skipped    []string        // paths that Save skipped since the last loop began, because at.Past was set
+	replay     *phase          // the finished phase that the program is repeating; nil in any other session
 	err        error
 
-	loops       int          // number of loops over Steps that have begun
 	dataChecked int          // the last loop whose data was compared between ranks
 	sumVerifier *sumVerifier // nil unless the steps of Sum are verified
 
@@ -73,7 +65,6 @@ type Session struct {
 	ownTimings steptime.Timer // timings of the current step, if the state has no Model
 	asked      []string       // names that Kept was called with
 	applying   bool           // within the apply of Sum
-	counts     bool           // Sum has applied a step
 
 	reducedElsewhere int64 // Outcome.ReducedBytes of the last step
 }

@@ -67,7 +67,7 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 		cause = nil
 	}
 	s.endSaving(err)
-	if s.abreast {
+	if s.at.Left {
 		p.doing.Set(steptime.Waits)
 		if s.prepareResize() == nil && comm.Barrier() == nil {
 			cause = err // safe after the barrier: the abort cannot overtake any data
@@ -138,7 +138,7 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	}
 	s.reportAlgorithm()
 	s.beginVerifyingSums()
-	s.resumes, s.st.after.led = s.st.after.stage, s.rank == 0
+	s.at.Resumes, s.st.after.led = s.st.after.stage, s.rank == 0
 	s.ownTimings.Open(&s.p.doing)
 	if s.st.Foreign != nil {
 		if err := s.beginSaving(); err != nil {

@@ -21,7 +21,7 @@ func (s *Session) Save(path string) error {
 	if s.rank != 0 || s.Benchmark() {
 		return nil
 	}
-	if s.past {
+	if s.at.Past {
 		s.skipped = append(s.skipped, path)
 	} else if err := s.write(path); err != nil {
 		return err
@@ -33,7 +33,7 @@ func (s *Session) Save(path string) error {
 // saveSkipped writes the files of the calls to Save that followed the program's last loop but were skipped as
 // repeats. Save skips them if the job was resumed with fewer epochs than it had already trained.
 func (s *Session) saveSkipped() error {
-	if s.series < s.st.position.Series.Number {
+	if s.at.Series < s.st.position.Series.Number {
 		return BadInput(fmt.Errorf("step %d was reached in a loop over Steps that this program does not have: "+
 			"resume with the same program and flags, or start without --resume", s.jobStep()))
 	}
@@ -73,7 +73,7 @@ func (s *Session) Exported(folder, sha256 string) {
 // Log prints a line once for the whole job. Only rank 0's calls take effect. When the training function restarts
 // after a failure or a resize, Log prints nothing for code that training has already moved past.
 func (s *Session) Log(format string, args ...any) {
-	if s.rank == 0 && s.err == nil && !s.past {
+	if s.rank == 0 && s.err == nil && !s.at.Past {
 		s.p.job.Say(s.ctx, fmt.Sprintf(format, args...)) // best effort
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"iter"
 
 	"github.com/gorun-ml/gorun/worker/internal/input"
+	"github.com/gorun-ml/gorun/worker/internal/protocol"
 )
 
 // Steps iterates over the remaining training steps. In a later generation or a resumed job, it starts after the
@@ -23,9 +24,9 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 		if s.replay != nil {
 			return
 		}
-		s.inLoop, s.skipped = true, nil
-		s.loops++
-		defer func() { s.inLoop = false }()
+		s.at.EnterLoop()
+		s.skipped = nil
+		defer func() { s.at.Place = protocol.BetweenLoops }()
 		defer s.exitLoop()
 		yield = s.enterLoop(yield)
 		if s.err != nil {
@@ -37,7 +38,7 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 			return
 		}
 		if !current {
-			s.past, s.loop, s.calls = true, p.Epochs, 0
+			s.at.SkipLoop(p.Epochs)
 			s.endLoop()
 			return
 		}
@@ -48,13 +49,13 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 		}
 		total := s.shares.Total(s.st.position, s.replicas())
 		if step, ok := s.again(total); ok {
-			s.repeats = true
+			s.at.Place = protocol.InRepeatedStep
 			more := yield(step)
-			s.repeats = false
+			s.at.Place = protocol.InLoop
 			if !more {
 				return
 			}
-			s.resumes = afterBody
+			s.at.Resumes = protocol.AfterBody
 			s.completed()
 		}
 		for s.err == nil && s.st.step < total && !s.st.record.stoppedEarly() {
@@ -77,7 +78,7 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 			}
 			s.completed()
 		}
-		s.leftLoop(p.Epochs, total)
+		s.at.FinishLoop(p.Epochs, s.st.step, total)
 		s.saveLoop()
 		s.logProfile()
 		s.endLoop()
@@ -133,8 +134,8 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 	if err := earlier.free(); err != nil {
 		return err
 	}
-	s.past, s.loop = false, 0
-	s.st.batches, s.st.batchesOf, s.st.world = &p, s.series, replicas
+	s.at.BeginTraining()
+	s.st.batches, s.st.batchesOf, s.st.world = &p, s.at.Series, replicas
 	s.st.worlds = passed(s.st.worlds, stepRange{s.gen.ID, s.size, s.st.step})
 	s.st.position = p.sampling().Resized(s.st.position, s.st.step, replicas, s.st.rampSteps())
 	s.shares = input.NewShares(p.sampling(), s.st.position, s.st.shares)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/gorun-ml/gorun/worker/internal/protocol"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -24,7 +25,7 @@ func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
 		return 0, s.err
 	}
 	defer s.working(s.working(true))
-	if s.repeats {
+	if s.at.Place == protocol.InRepeatedStep {
 		return s.st.after.loss, nil
 	}
 	if s.stepper == nil {
@@ -34,7 +35,7 @@ func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
 		return 0, s.fail(fmt.Errorf("step %d was passed to Train after %d were applied: pass the one that Steps gave", step.Number, s.st.step))
 	}
 	s.release()
-	s.st.after.stage = nextStep
+	s.st.after.stage = protocol.NextStep
 	if s.ctx.Err() != nil { // a single rank has no collective that would fail
 		return 0, s.fail(context.Cause(s.ctx))
 	}
@@ -48,14 +49,14 @@ func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
 	if err != nil {
 		return 0, s.fail(err)
 	}
-	all, err := s.step(step, row)
+	all, do, err := s.computeStep(step, row)
 	if err == nil {
 		err = s.checkData(step, row)
 	}
 	if err != nil {
 		return 0, s.fail(err)
 	}
-	skipped, bad := !all.finite(), s.st.bad
+	skipped, bad := !do.Apply, s.st.bad
 	if !skipped {
 		s.st.bad.row = 0
 	} else if err := s.handleNonFinite(s.stepper.nonFinite(all)); err != nil {
@@ -65,77 +66,47 @@ func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
 		s.st.bad = bad // the step is repeated
 		return 0, s.fail(err)
 	}
-	s.applied(step, loss)
+	s.st.after = lastStepInfo{led: s.rank == 0, epoch: step.Epoch, weight: step.Weight, loss: loss}
+	s.at.Resumes = protocol.Overtaken
 	s.p.at.Store(int64(s.jobStep()))
-	stop := all[wordStop] != 0
 	s.scheduleValidation()
 	// The step is applied. If a rank is lost from here on, the next generation completes what follows.
 	err = cmp.Or(s.stepper.publish(), s.st.updateAverage(), s.st.host.Interrupted())
-	if err == nil && !stop && s.st.record.pending() {
+	if err == nil && do.Next != protocol.Stop && s.st.record.pending() {
 		err = s.validate()
 	} else if err != nil && !s.st.record.pending() { // otherwise the generation that validates reports the step
-		s.report(step, loss, skipped)
+		s.hold(s.stepReport(step, loss, skipped), &s.stepper.timings)
 	}
 	if err != nil {
 		return 0, s.fail(err)
 	}
 	s.stepper.timings.Record(steptime.Other)
-	err = s.checkpoint(step, all)
+	if err := s.concludeStep(do, s.stepReport(step, loss, skipped), &s.stepper.timings); err != nil {
+		return 0, err
+	}
 	s.limitProcs(true)
-	s.stepper.timings.Record(steptime.Save)
-	s.report(step, loss, skipped)
-	if err != nil {
-		return 0, s.fail(err)
-	}
-	switch {
-	case stop:
-		s.fail(ErrStopped)
-	case all[wordGeneration] > int64(s.gen.ID):
-		s.leaving = true
-	case all[wordLinks] != 0:
-		s.checkLinks()
-	}
 	return loss, nil
 }
 
-// step computes a step without applying it. If the ranks' states differed, it repairs them and computes the step
-// again. It returns the control vector of all ranks.
-func (s *Session) step(step Step, read Row) (controlVector, error) {
+// computeStep computes a step without applying it. If the ranks' states differed, it repairs them and computes the step
+// again. It returns the control vector of all ranks, and the resulting actions.
+func (s *Session) computeStep(step Step, read Row) (all protocol.Vector, do protocol.Actions, err error) {
 	for range maxRepairs {
 		s.comm.At(step.Number + 1)
-		all, err := s.stepper.compute(step, read, s.controlVector())
+		all, err = s.stepper.compute(step, read, s.vote())
 		if err != nil {
-			return all, err
+			return all, do, err
 		}
-		differ := s.verifier.differs(all)
+		do = s.decide(all, protocol.Step{Number: step.Number + 1})
 		// A flipped bit may be the cause of a non-finite value.
-		if s.verifier == nil || !differ && all.finite() {
-			return all, nil
+		if s.verifier == nil || !do.Repair && do.Apply {
+			return all, do, nil
 		}
-		mended, err := s.repair()
-		if err != nil || !mended && !differ {
-			return all, err
+		repaired, err := s.repair()
+		if err != nil || !repaired && !do.Repair {
+			return all, do, err
 		}
 	}
-	return controlVector{}, diverged{disagreement{0, fmt.Errorf("step %d started with diverged state on some rank %d times in a row: "+
+	return all, do, diverged{disagreement{0, fmt.Errorf("step %d started with diverged state on some rank %d times in a row: "+
 		"test the memory of the hosts, and resume from a checkpoint", s.st.step+1, maxRepairs)}}
-}
-
-// controlVector returns this rank's flags for the next step, such as stop, checkpoint and resize requests, and its
-// state hash. The ranks max-reduce them.
-func (s *Session) controlVector() controlVector {
-	s.p.doing.Set(steptime.Works)
-	mine := controlVector{wordGeneration: int64(s.gen.ID)}
-	select {
-	case <-s.planned:
-		mine[wordGeneration]++
-	default:
-	}
-	if s.p.stopping() {
-		mine[wordStop] = 1
-	}
-	s.markSaving(&mine)
-	s.markLinks(&mine)
-	s.verifier.mark(&mine, s.st.step)
-	return mine
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/kernels"
 )
 
 // paced is a fabric that delays its frames.
@@ -39,6 +40,9 @@ func (f paced) Mesh(ctx context.Context, gen uint64, self int, peers []transport
 
 func (m pacedMesh) Conn(peer, lane int) (transport.Conn, error) {
 	c, err := m.Mesh.Conn(peer, lane)
+	if lane == transport.QuietLane { // see calm
+		return c, err
+	}
 	return &pacedConn{c, m, peer}, err
 }
 
@@ -116,12 +120,60 @@ func TestAMomentOfLoadMakesNoLinkSlow(t *testing.T) {
 			st := &State{Model: newRegression(5, 8, 1), Optimizer: &heavyBall{}, Rate: Constant(1e-5)}
 			return r.Run(st, func(_ context.Context, s *Session) error {
 				until.CompareAndSwap(0, -1)
-				s.checkLinks()
-				return s.Err()
+				return s.checkLinks()
 			})
 		}, nil)
 		if len(errs) > 0 || len(c.said) > 0 || until.Load() <= 0 {
 			t.Errorf("errors %v, said %q, load until %d; want only a load", errs, c.said, until.Load())
 		}
 	})
+}
+
+func TestLinksAreMeasuredAgainWithoutAModel(t *testing.T) {
+	for name, c := range map[string]struct {
+		foreign, snapshot, fixed bool
+		generations              uint64
+	}{
+		"Sum":         {generations: 2},
+		"EndStep":     {foreign: true, snapshot: true, generations: 2},
+		"no snapshot": {foreign: true, generations: 1},
+		"fixed ranks": {foreign: true, snapshot: true, fixed: true, generations: 1},
+	} {
+		dir := t.TempDir()
+		synctest.Test(t, func(t *testing.T) {
+			var slow atomic.Bool
+			takes := func(from, to, bytes int) time.Duration {
+				if slow.Load() && (from == 2 || to == 2) {
+					bytes *= 1000
+				}
+				return 10*time.Microsecond + time.Duration(bytes)
+			}
+			errs, _ := RunCluster(t, 3, control.Checkpointing{}, func(r *Rank) error {
+				r.P.cache, r.P.self.Host, r.P.fabric = dir, string(rune('a'+r.Slot)), paced{r.P.fabric, takes}
+				r.P.fixed = c.fixed && r.Slot == 1
+				st, own, x := &State{}, &privateState{owners: []int{-1}}, kernels.Of(make([]float32, 1<<15))
+				if c.foreign {
+					st.Foreign = own
+				}
+				return r.Run(st, func(_ context.Context, s *Session) (err error) {
+					for err == nil && s.StepsDone() < 40 {
+						own.step++
+						if c.foreign {
+							err = s.EndStep(Outcome{Snapshot: c.snapshot}, func() error { return s.Comm().AllReduce(x, kernels.Sum) })
+						} else {
+							err = s.Sum([]kernels.Vector{x}, func() Progress { return Progress{} })
+						}
+						slow.Store(true)
+					}
+					if err == nil && (s.Generation() != c.generations || own.step != 40) {
+						t.Errorf("%s: %d steps in %d generations, want 40 in %d", name, own.step, s.Generation(), c.generations)
+					}
+					return err
+				})
+			}, nil)
+			if len(errs) > 0 {
+				t.Errorf("%s: %v", name, errs)
+			}
+		})
+	}
 }

@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/control"
@@ -29,6 +30,30 @@ func TestRunLeavesSettingsUnchanged(t *testing.T) {
 		}, nil)
 		if err := errors.Join(errs...); err != nil {
 			t.Error(err)
+		}
+	}
+}
+
+func TestUnusedGPUIsReportedOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		foreign  Foreign
+		warnings int
+	}{"Sum": {nil, 1}, "Replicated": {&customLoop{}, 1}, "another framework": {&privateState{}, 0}} {
+		errs, cluster := RunCluster(t, 2, control.Checkpointing{}, func(r *Rank) error {
+			r.P.device.Kind = control.DeviceCUDA
+			return r.Run(&State{Foreign: c.foreign}, func(_ context.Context, s *Session) (err error) {
+				for err == nil && s.StepsDone() < 3 {
+					if c.foreign != nil {
+						err = s.EndStep(Outcome{}, s.Comm().Barrier)
+					} else {
+						err = s.Sum(nil, func() Progress { return Progress{} })
+					}
+				}
+				return err
+			})
+		}, nil)
+		if said := strings.Join(cluster.said, "\n"); errs != nil || strings.Count(said, "--device cuda has no effect") != c.warnings {
+			t.Errorf("%s: errors %v, said %q; want %d warnings", name, errs, said, c.warnings)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 	"github.com/gorun-ml/gorun/worker/internal/input"
 	"github.com/gorun-ml/gorun/worker/internal/mesh"
+	"github.com/gorun-ml/gorun/worker/internal/protocol"
 	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
@@ -22,7 +23,7 @@ import (
 //	fetch    get the rows of embedding tables; FSDP parameters are gathered later, during the pass
 //	pass     run forward and backward over all micro-batches (pass.go)
 //	reduce   sum each shard's gradients on the ranks that hold the shard
-//	commit   agree to apply the step, by all-reducing the ranks' status flags, the controlVector (commit.go)
+//	commit   agree to apply the step, by all-reducing the ranks' status flags, the control vector (commit.go)
 //	prepare  only for Muon: orthogonalize the update directions, and then commit again (update.go)
 //	update   run the optimizer on this rank's shards, without communication (update.go)
 //	publish  with a sharded optimizer, all-gather the updated weights
@@ -79,7 +80,7 @@ type stepper struct {
 // buckets, and binds them to the shards of training state that this rank updates. It is collective.
 func (s *Session) newStepper() (x *stepper, err error) {
 	st := s.st
-	x = &stepper{parallelism: &s.parallel, st: st, doing: &s.p.doing, words: make([]int64, words+2*st.coordinates())}
+	x = &stepper{parallelism: &s.parallel, st: st, doing: &s.p.doing, words: make([]int64, protocol.Words+2*st.coordinates())}
 	if x.feed, err = newFeed(st.Model); err != nil {
 		return nil, err
 	}
@@ -204,7 +205,7 @@ func (x *stepper) free() error {
 // compute runs a step's forward and backward passes and sums its gradients, without applying them. The argument w
 // holds this rank's status flags, such as stop and checkpoint requests, and the result is their maximum over all
 // ranks. After an error, closing the session's transport cancels the all-reduces in flight.
-func (x *stepper) compute(step Step, read Row, w controlVector) (controlVector, error) {
+func (x *stepper) compute(step Step, read Row, w protocol.Vector) (protocol.Vector, error) {
 	x.step, x.norm, x.nonFiniteCode, x.ignored, x.st.pending = step, 0, 0, ignoredTargets{}, pendingUpdate{}
 	x.timings.Record(steptime.Other)
 	x.reducer.Begin(x.st.scaling)
@@ -220,7 +221,7 @@ func (x *stepper) compute(step Step, read Row, w controlVector) (controlVector, 
 	defer x.doing.Set(steptime.Works)
 	x.timings.Record(steptime.Compute)
 	work := x.timings.Work()
-	w[wordWork] = work
+	w[protocol.Work] = work
 	x.reducer.Flush()
 
 	sharded := x.st.sharded()
@@ -231,17 +232,17 @@ func (x *stepper) compute(step Step, read Row, w controlVector) (controlVector, 
 	if err == nil {
 		err = x.commit(&w)
 	}
-	x.timings.SplitWait(w[wordWork], work)
+	x.timings.SplitWait(w[protocol.Work], work)
 	if err == nil {
 		err = x.ignored.sum(x.groups.World, &w)
 	}
 	if err == nil && !sharded {
-		err = x.reduce(&w, w[wordNonFinite] == 0)
+		err = x.reduce(&w, w[protocol.NonFinite] == 0)
 	}
 	if err != nil {
 		_ = x.reducer.Finish(false) // waits for the buckets in flight, which fail for the same reason
 	}
-	x.scale = x.st.scaling.Halved(int(w[wordHalvings]))
+	x.scale = x.st.scaling.Halved(int(w[protocol.Halvings]))
 	x.timings.Record(steptime.Comm)
 	return w, err
 }
@@ -250,7 +251,7 @@ func (x *stepper) compute(step Step, read Row, w controlVector) (controlVector, 
 // whether they overflowed and how often their scale factor was halved. Afterwards this rank has the summed
 // gradients of every shard that it holds, unless finite is false, which means that some rank found a NaN or
 // infinity.
-func (x *stepper) reduce(w *controlVector, finite bool) error {
+func (x *stepper) reduce(w *protocol.Vector, finite bool) error {
 	if x.lookups != nil {
 		if err := x.lookups.Finish(); err != nil {
 			return err
@@ -261,9 +262,9 @@ func (x *stepper) reduce(w *controlVector, finite bool) error {
 		err = x.reducer.Finish(finite)
 	}
 	if errors.Is(err, gradsync.ErrOverflow) {
-		w[wordOverflow], err = 1, nil
+		w[protocol.Overflow], err = 1, nil
 	}
-	w[wordHalvings] = int64(x.st.scaling.Exponent - x.reducer.Scale().Exponent)
+	w[protocol.Halvings] = int64(x.st.scaling.Exponent - x.reducer.Scale().Exponent)
 	// The result of an all-reduce can depend on an element's offset in its bucket, which differs between tensor-parallel
 	// shards. Without this copy, their replicated parameters would drift apart.
 	if err == nil && (x.groups.Data.Size() > 2 || x.reducer.Wire() != 0) {

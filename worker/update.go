@@ -254,7 +254,7 @@ func (st *State) keepIfBest() error {
 }
 
 func (s *Session) usesBest() bool {
-	return s.loop > 0 && s.st.best != nil && s.st.record.counts[bestStep] > 0
+	return s.at.Epochs > 0 && s.st.best != nil && s.st.record.counts[bestStep] > 0
 }
 
 // chosen returns which weights Evaluate, Save and Trained use: the trained ones, their moving average, or those

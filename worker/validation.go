@@ -293,7 +293,7 @@ func (s *Session) resumeValidation() error {
 		return err
 	}
 	if s.stepper != nil {
-		s.report(Step{Number: s.st.step - 1, Epoch: s.st.after.epoch, Weight: s.st.after.weight}, s.st.after.loss, false)
+		s.hold(s.stepReport(Step{Number: s.st.step - 1, Epoch: s.st.after.epoch, Weight: s.st.after.weight}, s.st.after.loss, false), &s.stepper.timings)
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ const maxRepairs = 3
 
 // A stateVerifier detects ranks whose parameters or optimizer state have diverged, for example through a bit flip
 // or a faulty CPU. In each step, all ranks hash the same slice of their state, and compare the hashes through the
-// controlVector. The slice advances from step to step:
+// control vector. The slice advances from step to step:
 //
 //	step     0      1      2      3   |  4 …
 //	state [ w1   |  w1 b1| w2    | velocity ]  with every = 4
@@ -68,21 +68,6 @@ func (v *stateVerifier) hash(step int) int64 {
 		lo, hi = lo-n, hi-n
 	}
 	return int64(sum)
-}
-
-// mark stores the hash of the state slice that is checked in step, and its complement, in w. The ranks compare
-// their hashes by max-reducing w.
-func (v *stateVerifier) mark(w *controlVector, step int) {
-	if v != nil {
-		h := v.hash(step)
-		w[wordHash], w[wordInverse] = h, ^h
-	}
-}
-
-// differs reports whether the reduced control vector shows that the ranks' state hashes differ. The maximum of the
-// hashes' complements is the complement of the minimum hash.
-func (v *stateVerifier) differs(w controlVector) bool {
-	return v != nil && w[wordHash] != ^w[wordInverse]
 }
 
 // A mismatch is a tensor that differs between ranks.

@@ -51,10 +51,10 @@ func (st *State) restoreData(notes map[string]string) error {
 // It runs in the first step of each loop in each generation, before that step is applied. The step reads its own
 // samples first, so that a reader that iterates over a preloaded batch is not disturbed.
 func (s *Session) checkData(step Step, read Row) error {
-	if s.dataChecked == s.loops {
+	if s.dataChecked == s.at.Loops {
 		return nil
 	}
-	s.dataChecked = s.loops
+	s.dataChecked = s.at.Loops
 	inputs := len(s.stepper.feed.Names())
 	if s.st.SkipDataCheck || s.p.guards.VerifyEvery == 0 || inputs == 0 || s.size == 1 && s.p.saves.Dir == "" {
 		s.st.data = nil
@@ -86,7 +86,7 @@ func (s *Session) checkData(step Step, read Row) error {
 	if err := s.compareCheckpoint(train, read, fixed); err != nil {
 		return err
 	}
-	s.st.data = &dataRecord{Series: s.series, Loop: s.loops, Digests: kernels.Of([]float32(train.Fingerprint())).Bytes}
+	s.st.data = &dataRecord{Series: s.at.Series, Loop: s.at.Loops, Digests: kernels.Of([]float32(train.Fingerprint())).Bytes}
 	return nil
 }
 
@@ -181,7 +181,7 @@ func (s *Session) confirmedDifference(p *fingerprint.Prober, read Row,
 func (s *Session) compareCheckpoint(p *fingerprint.Prober, read Row, fixed bool) error {
 	saved := make(fingerprint.Fingerprint, len(p.Fingerprint()))
 	loop := int64(0)
-	if r := s.st.data; r != nil && r.resumed && r.Series == s.series && len(r.Digests) == 4*len(saved) {
+	if r := s.st.data; r != nil && r.resumed && r.Series == s.at.Series && len(r.Digests) == 4*len(saved) {
 		copy(kernels.Of([]float32(saved)).Bytes, r.Digests)
 		loop = int64(r.Loop)
 	}
@@ -199,7 +199,7 @@ func (s *Session) compareCheckpoint(p *fingerprint.Prober, read Row, fixed bool)
 	}
 	detail := fmt.Sprintf("input %s of training sample %d is not what it was before the checkpoint of step %d; %s",
 		s.stepper.feed.Names()[d.Input], p.Sample(d.Probe), s.jobStep(), dataCauses)
-	if !fixed || loops[holder] != int64(s.loops) {
+	if !fixed || loops[holder] != int64(s.at.Loops) {
 		s.Log("warning: %s (ignore this if the samples are meant to change)", detail)
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/protocol"
 	"golang.org/x/sys/cpu"
 )
 
@@ -18,7 +19,7 @@ const fullChecks = 3
 // Session.Sum.
 //
 // Like stateVerifier, it hashes a different slice of the state in each step. The ranks compare the hash in the next
-// step's controlVector. Only tensors that the program's apply callback writes must be identical on all ranks,
+// step's control vector. Only tensors that the program's apply callback writes must be identical on all ranks,
 // because a program may use other tensors of Extra for per-rank values. To find out which are written, it hashes
 // both before and after that callback.
 type sumVerifier struct {
@@ -70,22 +71,13 @@ func (v *sumVerifier) hashParts(hashes []int64, st *State, part, parts int) {
 	}
 }
 
-// mark puts the state hash from the last step of Session.Sum into this rank's control vector, for comparison with
-// the other ranks.
-func (v *sumVerifier) mark(w *controlVector) {
-	if v != nil {
-		w[wordHash], w[wordInverse] = v.hash, ^v.hash
-	}
-}
-
 // watch calls apply, the program's callback for a step of Session.Sum, and hashes the state before and after the
-// call to learn which tensors it writes. The argument all holds the step's status flags and hashes, max-reduced
-// over all ranks.
-func (v *sumVerifier) watch(st *State, all controlVector, apply func() Progress) Progress {
+// call to learn which tensors it writes.
+func (v *sumVerifier) watch(st *State, do protocol.Actions, apply func() Progress) Progress {
 	if v == nil {
 		return apply()
 	}
-	if all[wordHash] != ^all[wordInverse] || all[wordStop] != 0 {
+	if do.Repair || do.Next == protocol.Stop {
 		v.full = max(v.full, 1)
 	}
 	part, parts := st.step%v.every, v.every

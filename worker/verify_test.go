@@ -179,9 +179,8 @@ func BenchmarkVerify(b *testing.B) {
 	b.Run("hash", func(b *testing.B) {
 		v := newStateVerifier(st, control.DefaultVerifyEvery, 2)
 		step := 0
-		var w controlVector
 		for b.Loop() {
-			v.mark(&w, step)
+			v.hash(step)
 			step++
 		}
 	})

@@ -1,19 +1,19 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/protocol"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -52,39 +52,29 @@ func (s *Session) Sum(vectors []kernels.Vector, apply func() Progress) error {
 	if err := s.AllSum(vectors...); err != nil {
 		return err
 	}
-	all := s.controlVector()
-	s.sumVerifier.mark(&all)
+	all := s.vote()
 	if err := s.runCollectives(func() error { return s.comm.AllReduce(kernels.Of(all[:]), kernels.Max) }); err != nil {
 		return err
 	}
-	b := &s.ownTimings
+	do := s.decide(all, protocol.Step{Number: s.st.step + 1})
 	s.st.kept = s.st.kept.including(s.asked)
 	s.applying = true
-	progress := s.sumVerifier.watch(s.st, all, apply)
+	progress := s.sumVerifier.watch(s.st, do, apply)
 	s.applying = false
 	s.st.step++
 	s.p.at.Store(int64(s.jobStep()))
-	b.Record(steptime.Optimizer)
+	s.ownTimings.Record(steptime.Optimizer)
 
 	err := s.verifySum()
-	if err == nil && !s.counts {
-		s.counts, err = true, s.beginSaving()
+	if err == nil && s.at.Resumes != protocol.Overtaken { // the first step of this generation
+		err = s.beginSaving()
 	}
-	if err == nil {
-		err = s.checkpoint(Step{}, all)
-	}
-	b.Record(steptime.Save)
-	s.reportProgress(progress)
-	switch {
-	case err != nil:
+	r := progress.report(s.st.step)
+	if err != nil {
+		s.hold(r, &s.ownTimings)
 		return s.fail(err)
-	case all[wordStop] != 0:
-		return s.fail(ErrStopped)
-	case all[wordGeneration] > int64(s.gen.ID):
-		s.abreast = true
-		return s.fail(ErrResized)
 	}
-	return s.err
+	return cmp.Or(s.concludeStep(do, r, &s.ownTimings), s.leaveIfDue())
 }
 
 // AllSum sums vectors over all ranks in place, without ending the step. Use it for intermediate sums in a step that
@@ -126,19 +116,13 @@ func (s *Session) runCollectives(collectives func() error) error {
 	return nil
 }
 
-func (s *Session) reportProgress(p Progress) {
-	r := control.Report{
-		Member: s.p.self.ID, Rank: s.rank, Generation: s.gen.ID, Size: s.size, T: float64(time.Now().UnixMicro()) / 1e6,
-		Step: s.st.step, What: p.What, StepOfEpoch: p.Done, StepsPerEpoch: p.Of, Samples: p.Samples, NoLoss: p.NoLoss,
-	}
+// report returns the report of the given step, counted from 1.
+func (p Progress) report(step int) control.Report {
+	r := control.Report{What: p.What, StepOfEpoch: p.Done, StepsPerEpoch: p.Of, Samples: p.Samples, Loss: p.Loss, NoLoss: p.NoLoss}
 	if p.Of > 0 && !p.NoLoss { // steps without a loss are preparation, so the total is unknown
-		r.Steps = r.Step + max(p.Of-p.Done, 0)
+		r.Steps = step + max(p.Of-p.Done, 0)
 	}
-	if r.NotFinite = p.NoLoss || math.IsNaN(p.Loss) || math.IsInf(p.Loss, 0); !r.NotFinite {
-		r.Loss = p.Loss
-	}
-	s.ownTimings.Close(&r)
-	s.hold(r)
+	return r
 }
 
 // kept holds the named data that the program has stored with Session.Keep. This is training state whose size is not

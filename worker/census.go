@@ -54,30 +54,30 @@ func (st *State) status(layout string) rankStatus {
 
 // takeCensus all-gathers a description of each rank's training state, from which recovery is planned. It fails if
 // the ranks' tensors or settings differ. It is collective.
-func (s *Session) takeCensus() (*census, error) {
-	st := s.st
+func (r *recovery) takeCensus() (*census, error) {
+	st := r.st
 	st.boundNodes() // updates the bound nodes, since they may be sent to other ranks
 	if st.ready && st.store != nil {
 		st.store.CopyBound()
 	}
-	layout := st.layout() + s.p.guardLayout()
+	layout := st.layout() + r.p.guardLayout()
 	if st.SkipDataCheck {
 		layout += "SkipDataCheck set\n"
 	}
-	status, err := allGather(s.comm, st.status(layout))
+	status, err := allGather(r.comm, st.status(layout))
 	if err != nil {
 		return nil, err
 	}
 	if slices.ContainsFunc(status, func(o rankStatus) bool { return o.Layout != status[0].Layout }) {
-		return nil, explainLayouts(s.comm, layout)
+		return nil, explainLayouts(r.comm, layout)
 	}
 	c := newCensus(status)
 	if !st.sharded() {
 		return c, nil
 	}
-	kinds, kindOf, err := shardstore.Exchange(s.comm, st.store.Keys())
-	for r, kind := range kindOf {
-		c.shards[r] = kinds[kind]
+	kinds, kindOf, err := shardstore.Exchange(r.comm, st.store.Keys())
+	for peer, kind := range kindOf {
+		c.shards[peer] = kinds[kind]
 	}
 	return c, err
 }

@@ -246,13 +246,3 @@ func (s *Session) limitProcs(trains bool) {
 	}
 	runtime.GOMAXPROCS(n)
 }
-
-// warnOfUnusedGPU warns, once per call of Run, if --device cuda was given to a program that computes its steps in Go
-// without a Model. A Foreign state that is not Replicated belongs to a framework that uses the GPU itself.
-func (s *Session) warnOfUnusedGPU() {
-	onCPU := s.st.Model == nil && (s.st.Foreign == nil || implements[Replicated](s.st.Foreign))
-	if onCPU && s.p.device.Kind == control.DeviceCUDA && !s.st.inherited {
-		s.Log("warning: --device cuda has no effect, because this program computes its own steps on the CPU: " +
-			"only a worker.State with a Model runs on a GPU")
-	}
-}

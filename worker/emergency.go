@@ -157,9 +157,9 @@ func (s *Session) saveEmergency() error {
 	if s.st.incomplete != "" || s.st.step == 0 {
 		return errEmergencyOver
 	}
-	err := s.beginSaving()
+	err := s.saving.begin()
 	if err == nil {
-		err = s.saveNow()
+		err = s.saving.saveNow()
 	}
 	if err != nil && !errors.As(err, new(unsaved)) { // an unsaved error was already reported to the launcher
 		return s.fail(err)

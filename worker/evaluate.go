@@ -30,7 +30,7 @@ func (s *Session) evaluate(samples int, read Row, score func(sample int, output 
 	case s.st.Model == nil:
 		return 0, s.fail(errors.New("Evaluate needs a State with a Model"))
 	}
-	defer s.working(s.working(true))
+	defer s.whole.setWorking(s.whole.setWorking(true))
 	call := s.at.Calls
 	s.at.Calls++
 	if s.at.Past {
@@ -38,7 +38,7 @@ func (s *Session) evaluate(samples int, read Row, score func(sample int, output 
 			return value, err
 		}
 	}
-	means, err := s.means(evalPass{samples: samples, read: read, weights: s.chosen(), values: 1, add: func(sums weightedSums, of scored) {
+	means, err := s.evaluator.computeMeans(evalPass{samples: samples, read: read, weights: s.chosen(), values: 1, add: func(sums weightedSums, of scored) {
 		sums.add(0, score(of.sample, of.output), 1)
 	}})
 	if err != nil {
@@ -81,29 +81,40 @@ type scored struct {
 	loss, weight   float64 // weight is the fraction of the sample's targets that are not ignored
 }
 
-// means runs the evaluation w and returns each of its values averaged over the samples of all ranks. A mean is NaN
-// if there are samples but their total weight is 0. It is collective.
-func (s *Session) means(w evalPass) (_ []float64, err error) {
-	if err := s.publishSoon(); err != nil {
+// An evaluator runs forward passes over a data set, for Session.Evaluate and for validation.
+type evaluator struct {
+	*rankGroup
+	p        *process
+	st       *State
+	parallel *parallelism
+	compiler *compiler
+	saving   *checkpointer
+	reporter *reporter
+}
+
+// computeMeans runs the evaluation w and returns each of its values averaged over the samples of all ranks. A mean is
+// NaN if there are samples but their total weight is 0. It is collective.
+func (e *evaluator) computeMeans(w evalPass) (_ []float64, err error) {
+	if err := e.saving.publishSoon(); err != nil {
 		return nil, err
 	}
-	if err := s.compileForEvaluation(); err != nil {
+	if err := e.compileForEvaluation(); err != nil {
 		return nil, err
 	}
 	if w.weights != shardstore.Trained {
-		undo, failed := s.substitute(w.weights)
+		undo, failed := e.substituteWeights(w.weights)
 		defer func() { err = cmp.Or(undo(), err) }()
 		if failed != nil {
 			return nil, failed
 		}
 	}
-	sums, err := s.sums(w)
+	sums, err := e.sumShare(w)
 	if err != nil {
 		return nil, err
 	}
-	s.Waiting(true)
-	defer s.Waiting(false)
-	if err := s.comm.AllReduce(kernels.Of(sums), kernels.Sum); err != nil {
+	e.waiting(true)
+	defer e.waiting(false)
+	if err := e.comm.AllReduce(kernels.Of(sums), kernels.Sum); err != nil {
 		return nil, err
 	}
 	means := make([]float64, w.values)
@@ -117,44 +128,44 @@ func (s *Session) means(w evalPass) (_ []float64, err error) {
 
 // interrupted returns an error if an evaluation should be abandoned, because its generation has ended or because
 // the job was asked to stop and has unsaved steps.
-func (s *Session) interrupted() error {
-	if e := &s.p.emergency; e.possible && s.p.stopping() && e.covered.Load() != int64(s.jobStep()) {
+func (e *evaluator) interrupted() error {
+	if emergency := &e.p.emergency; emergency.possible && e.p.stopping() && emergency.covered.Load() != int64(e.p.jobStep(e.st)) {
 		return errInterrupted
 	}
-	return s.superseded()
+	return e.superseded()
 }
 
 // compileForEvaluation compiles the model for an evaluation. It keeps the model's batch size, or uses a default if
 // the model has not been compiled yet. The forward pass of a partitioned model is collective, so in that case all
 // ranks use the largest of their batch sizes. A rank that has just joined would otherwise use a different size.
-func (s *Session) compileForEvaluation() error {
+func (e *evaluator) compileForEvaluation() error {
 	const evaluationRows = 64
-	rows := []int64{int64(s.st.Model.Rows())}
-	if s.st.partitioned() {
-		s.Waiting(true)
-		err := s.comm.AllReduce(kernels.Of(rows), kernels.Max)
-		s.Waiting(false)
+	rows := []int64{int64(e.st.Model.Rows())}
+	if e.st.partitioned() {
+		e.waiting(true)
+		err := e.comm.AllReduce(kernels.Of(rows), kernels.Max)
+		e.waiting(false)
 		if err != nil {
 			return err
 		}
 	}
-	if n := cmp.Or(int(rows[0]), evaluationRows); n != s.st.Model.Rows() {
-		if err := s.compile(n); err != nil {
+	if n := cmp.Or(int(rows[0]), evaluationRows); n != e.st.Model.Rows() {
+		if err := e.compiler.compile(n); err != nil {
 			return err
 		}
 	}
-	s.describeChunks()
+	e.compiler.describeChunks()
 	return nil
 }
 
-// sums runs the model on this rank's share of the evaluation's samples, and returns the accumulated values in the
+// sumShare runs the model on this rank's share of the evaluation's samples, and returns the accumulated values in the
 // layout of weightedSums. With FSDP or row-sharded embedding tables, each batch needs collectives, so every rank
 // runs as many batches as the model replica with the most samples.
-func (s *Session) sums(w evalPass) ([]float64, error) {
-	m, p := s.st.Model, &s.parallel
+func (e *evaluator) sumShare(w evalPass) ([]float64, error) {
+	m, p := e.st.Model, e.parallel
 	f, err := newFeed(m)
 	if err == nil {
-		err = s.st.placement.Upload()
+		err = e.st.placement.Upload()
 	}
 	if err != nil {
 		return nil, err
@@ -163,7 +174,7 @@ func (s *Session) sums(w evalPass) ([]float64, error) {
 		scorer.ScoreTargetsOnly(true)
 		defer scorer.ScoreTargetsOnly(false)
 	}
-	replica, replicas := s.Replica()
+	replica, replicas := p.Replica, len(p.mesh.Replicas)
 	lo, hi := w.samples*replica/replicas, w.samples*min(replica+1, replicas)/replicas
 	end := hi
 	if p.fsdp != nil || p.tables != nil {
@@ -171,10 +182,10 @@ func (s *Session) sums(w evalPass) ([]float64, error) {
 	}
 	sums, batch := make([]float64, 2*w.values), make([]int, 0, m.Rows())
 	for at := lo; at < end; at += m.Rows() {
-		if err := s.interrupted(); err != nil {
+		if err := e.interrupted(); err != nil {
 			return nil, err
 		}
-		s.p.doing.Set(steptime.Works)
+		e.doing.Set(steptime.Works)
 		batch = batch[:0]
 		for i := at; i < min(at+m.Rows(), hi); i++ {
 			batch = append(batch, i)
@@ -182,7 +193,7 @@ func (s *Session) sums(w evalPass) ([]float64, error) {
 		if err := f.Fill(batch, w.read); err != nil {
 			return nil, err
 		}
-		outputs, losses, err := s.predict(w, len(batch) > 0 || p.fsdp != nil)
+		outputs, losses, err := e.predict(w, len(batch) > 0 || p.fsdp != nil)
 		if err != nil {
 			return nil, err
 		}
@@ -203,23 +214,47 @@ func (s *Session) sums(w evalPass) ([]float64, error) {
 
 // predict runs the forward pass on the model's current inputs. If needed is false, this rank skips the pass, and
 // only answers other ranks' requests for rows of sharded embedding tables.
-func (s *Session) predict(w evalPass, needed bool) (outputs, losses []float32, err error) {
-	if t := s.parallel.tables; t != nil {
+func (e *evaluator) predict(w evalPass, needed bool) (outputs, losses []float32, err error) {
+	if t := e.parallel.tables; t != nil {
 		err = t.Fetch(w.weights, needed)
 	}
 	var out Tensor
 	switch {
 	case err != nil || !needed:
 		return nil, nil, err
-	case s.parallel.stage != nil:
-		return s.parallel.stage.Predict(w.losses)
+	case e.parallel.stage != nil:
+		return e.parallel.stage.Predict(w.losses)
 	case w.losses:
-		out, losses, err = s.st.Model.(Scorer).Score()
+		out, losses, err = e.st.Model.(Scorer).Score()
 	default:
-		out, err = s.st.Model.Forward()
+		out, err = e.st.Model.Forward()
 	}
 	if err != nil {
 		return nil, nil, err
 	}
 	return kernels.As[float32](out.Data), losses, nil
+}
+
+// substituteWeights makes the model compute with the averaged or the best weights, and returns a function that undoes
+// this.
+func (e *evaluator) substituteWeights(v shardstore.Version) (undo func() error, err error) {
+	st := e.st
+	show := func(shown shardstore.Version) error {
+		for i, t := range st.weights(v) {
+			if st.host == nil || i >= st.store.Module().Params {
+				shardstore.Swap(t.Data.Bytes, st.model[i].Data.Bytes)
+			}
+		}
+		if e.parallel.fsdp != nil {
+			e.parallel.fsdp.Version = shown
+		}
+		if st.host != nil {
+			return st.host.Show(shown)
+		}
+		return nil
+	}
+	if err := st.placement.MoveToHost(); err != nil {
+		return func() error { return nil }, err
+	}
+	return func() error { return show(shardstore.Trained) }, show(v)
 }

@@ -176,32 +176,32 @@ func classify(err error) (control.Kind, int) {
 var errPanicked = errors.New("panicked")
 
 // recordFailure writes a flight record with the last operations of a session that failed with err.
-func (s *Session) recordFailure(err error) {
+func (r *reporter) recordFailure(err error) {
 	if errors.Is(err, errPanicked) || isPanic(err) {
-		s.writeFlightNow(err.Error()) // synchronously, because the process is about to exit
+		r.writeFlightNow(err.Error()) // synchronously, because the process is about to exit
 		return
 	}
-	if err == nil || s.p.flight == "" || errors.Is(err, ErrStopped) || errors.Is(err, errInterrupted) ||
-		errors.Is(err, errPlanned) || errors.As(err, new(preflightError)) || s.gen.Emergency {
+	if err == nil || r.p.flight == "" || errors.Is(err, ErrStopped) || errors.Is(err, errInterrupted) ||
+		errors.Is(err, errPlanned) || errors.As(err, new(preflightError)) || r.gen.Emergency {
 		return
 	}
 	// Write in the background, so that the next generation does not wait for the disk.
-	if s.p.flying.CompareAndSwap(false, true) {
-		f := s.p.recorder.Session(s.comm, s.st.step, err.Error())
-		s.p.joined.Go(func() {
-			defer s.p.flying.Store(false)
-			s.p.warnFlight(flight.Write(s.p.flight, f))
+	if r.p.flying.CompareAndSwap(false, true) {
+		f := r.p.recorder.Session(r.comm, r.st.step, err.Error())
+		r.p.joined.Go(func() {
+			defer r.p.flying.Store(false)
+			r.p.warnFlight(flight.Write(r.p.flight, f))
 		})
 	}
 }
 
 // writeFlightNow synchronously writes the session's flight record, a log of its last collectives. The argument is
 // the reason for writing it, which is included in the record.
-func (s *Session) writeFlightNow(why string) {
-	if s.p.flight == "" {
+func (r *reporter) writeFlightNow(why string) {
+	if r.p.flight == "" {
 		return
 	}
-	s.p.warnFlight(flight.Write(s.p.flight, s.p.recorder.Session(s.comm, s.st.step, why)))
+	r.p.warnFlight(flight.Write(r.p.flight, r.p.recorder.Session(r.comm, r.st.step, why)))
 }
 
 // warnFlight prints a warning if a flight record could not be written. Training does not depend on it.

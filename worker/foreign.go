@@ -10,7 +10,6 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
-	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // Foreign is the state of a program that trains with another framework, such as PyTorch. The program takes
@@ -33,13 +32,7 @@ func (s *Session) Source() (rank int, held bool) { return s.st.source, s.st.inhe
 
 // Waiting sets whether this rank is blocked on other ranks in one of the program's own collectives, so that it is
 // not mistaken for a stalled rank. It may be called from any goroutine.
-func (s *Session) Waiting(on bool) {
-	if on {
-		s.p.doing.Set(steptime.Waits)
-	} else {
-		s.p.doing.Set(steptime.Works)
-	}
-}
+func (s *Session) Waiting(on bool) { s.waiting(on) }
 
 // FixRanks sets whether the program depends on the current set of ranks. While fixed is true, the job is not
 // resized, and the loss of a rank makes the job fail.
@@ -77,29 +70,29 @@ func (s *Session) SaveHeld() error {
 	if s.err != nil || s.p.saves.Dir == "" {
 		return s.err
 	}
-	if err := s.saveNow(); err != nil {
+	if err := s.saving.saveNow(); err != nil {
 		return s.fail(err)
 	}
 	return nil
 }
 
 // saveNow writes a blocking checkpoint of the newest step that can be saved. It is collective.
-func (s *Session) saveNow() error {
-	if s.st.Foreign == nil {
-		return s.saveLast()
+func (c *checkpointer) saveNow() error {
+	if c.st.Foreign == nil {
+		return c.saveLast()
 	}
-	step, _, err := s.assignHeld()
-	if errors.As(err, new(unsaved)) && s.rank == 0 {
-		s.p.notSaved(s.meta(), err, false, "")
+	step, _, err := c.assignHeld()
+	if errors.As(err, new(unsaved)) && c.rank == 0 {
+		c.p.notSaved(c.newMeta(), err, false, "")
 	}
 	if err == nil && step >= 0 {
-		done := s.st.step
-		s.st.step = step
-		err = s.saveLast()
-		s.st.step = done
+		done := c.st.step
+		c.st.step = step
+		err = c.saveLast()
+		c.st.step = done
 	}
-	if own, _ := s.st.Foreign.Held(); s.p.self.KeepRanks && (err == nil || errors.As(err, new(unsaved))) {
-		s.p.emergency.covered.Store(int64(s.p.phases.steps() + own)) // a rank that is ahead must not ask for another attempt
+	if own, _ := c.st.Foreign.Held(); c.p.self.KeepRanks && (err == nil || errors.As(err, new(unsaved))) {
+		c.p.emergency.covered.Store(int64(c.p.phases.steps() + own)) // a rank that is ahead must not ask for another attempt
 	}
 	return err
 }
@@ -129,14 +122,14 @@ func (p *process) checkForeign(st *State) error {
 
 // checkHeld rejects --checkpoint for a Foreign state (one trained by another framework) that has no snapshot,
 // because such a program could neither save nor resume.
-func (s *Session) checkHeld() error {
-	if s.st.Foreign == nil || s.p.saves.Dir == "" {
+func (c *checkpointer) checkHeld() error {
+	if c.st.Foreign == nil || c.p.saves.Dir == "" {
 		return nil
 	}
-	if _, ok := s.st.Foreign.Held(); ok {
+	if _, ok := c.st.Foreign.Held(); ok {
 		return nil
 	}
-	if _, ok := s.st.Foreign.(Replicated); ok {
+	if _, ok := c.st.Foreign.(Replicated); ok {
 		return BadInput(errors.New("--checkpoint: this program neither saves nor resumes, because it has no loop over job.Batches"))
 	}
 	return BadInput(errors.New("--checkpoint: this program neither saves nor resumes, because it trains outside hvd.elastic.run"))
@@ -144,14 +137,14 @@ func (s *Session) checkHeld() error {
 
 // prepareSave makes the state ready to be written to a checkpoint, for example by downloading it from the GPU. It
 // is collective. If another framework trains the state (see Foreign), assignHeld decides which rank writes what.
-func (s *Session) prepareSave() error {
-	if len(s.st.kept) > 0 { // the sizes may have changed
-		return s.beginSaving()
+func (c *checkpointer) prepareSave() error {
+	if len(c.st.kept) > 0 { // the sizes may have changed
+		return c.begin()
 	}
-	if s.st.Foreign == nil {
-		return s.st.placement.Download()
+	if c.st.Foreign == nil {
+		return c.st.placement.Download()
 	}
-	_, tensors, err := s.assignHeld()
+	_, tensors, err := c.assignHeld()
 	if err != nil {
 		return err
 	}
@@ -159,28 +152,28 @@ func (s *Session) prepareSave() error {
 	for _, t := range tensors {
 		bytes[0] += int64(len(t.Data.Bytes))
 	}
-	if err := s.comm.AllReduce(kernels.Of(bytes), kernels.Max); err != nil {
+	if err := c.comm.AllReduce(kernels.Of(bytes), kernels.Max); err != nil {
 		return err
 	}
-	s.saving.shard, err = checkpoint.Cut(nil, checkpoint.Own{Tensors: stored(tensors), Most: bytes[0]}, s.rank, s.size)
+	c.shard, err = checkpoint.Cut(nil, checkpoint.Own{Tensors: stored(tensors), Most: bytes[0]}, c.rank, c.size)
 	return err
 }
 
 // assignHeld returns the step of a Foreign state's next checkpoint, or -1 if there is no snapshot, and the tensors
 // that this rank writes. Unless the ranks have private state, rank 0 writes everything, because parts such as batch
 // norm statistics may differ between ranks. It is collective.
-func (s *Session) assignHeld() (step int, tensors []Tensor, err error) {
+func (c *checkpointer) assignHeld() (step int, tensors []Tensor, err error) {
 	held := []int64{-1}
-	if steps, ok := s.st.Foreign.Held(); ok && (s.rank == 0 || s.p.self.KeepRanks) {
+	if steps, ok := c.st.Foreign.Held(); ok && (c.rank == 0 || c.p.self.KeepRanks) {
 		held[0] = int64(steps)
-		if tensors, err = s.st.Foreign.Tensors(); err != nil {
+		if tensors, err = c.st.Foreign.Tensors(); err != nil {
 			return 0, nil, err
 		}
 	}
-	if state, ok := s.st.Foreign.(private); ok && s.p.self.KeepRanks {
-		return s.assignPrivate(held[0], tensors, state)
+	if state, ok := c.st.Foreign.(private); ok && c.p.self.KeepRanks {
+		return c.assignPrivate(held[0], tensors, state)
 	}
-	err = s.comm.Broadcast(kernels.Of(held), 0)
+	err = c.comm.Broadcast(kernels.Of(held), 0)
 	return int(held[0]), tensors, err
 }
 
@@ -198,40 +191,40 @@ type private interface {
 //
 // The ranks bid for each part that they hold, and the highest bidder writes it. The owner bids highest, and
 // otherwise the lowest rank. Part 0 is the replicated tensors, and part r+1 is what rank r owns.
-func (s *Session) assignPrivate(held int64, tensors []Tensor, state private) (step int, written []Tensor, err error) {
+func (c *checkpointer) assignPrivate(held int64, tensors []Tensor, state private) (step int, written []Tensor, err error) {
 	var parts int64 // 0 if this rank has only replicated tensors
 	for i, t := range tensors {
 		switch owner := state.Owner(i); {
-		case owner < -1 || owner >= s.p.owners:
-			return 0, nil, fmt.Errorf("tensor %s of a snapshot is owned by rank %d, but the job has %d ranks", t.Name, owner, s.p.owners)
+		case owner < -1 || owner >= c.p.owners:
+			return 0, nil, fmt.Errorf("tensor %s of a snapshot is owned by rank %d, but the job has %d ranks", t.Name, owner, c.p.owners)
 		case owner >= 0:
-			parts = int64(s.p.owners)
+			parts = int64(c.p.owners)
 		}
 	}
-	s.Waiting(true)
-	defer s.Waiting(false)
+	c.waiting(true)
+	defer c.waiting(false)
 	var incomplete error
 	for tried := int64(math.MaxInt64); ; {
 		if held >= tried {
 			held = -1
 		}
 		newest := []int64{held, parts}
-		if err := s.comm.AllReduce(kernels.Of(newest), kernels.Max); err != nil || newest[0] < 0 {
+		if err := c.comm.AllReduce(kernels.Of(newest), kernels.Max); err != nil || newest[0] < 0 {
 			return -1, nil, cmp.Or(err, incomplete)
 		}
 		tried = newest[0]
 		bids := make([]int64, 1+newest[1])
 		if held == tried {
-			bids[0] = int64(s.size - s.rank)
+			bids[0] = int64(c.size - c.rank)
 			for i := range tensors {
 				owner := state.Owner(i)
-				if bids[owner+1] = int64(s.size - s.rank); owner == s.p.owner {
-					bids[owner+1] += int64(s.size)
+				if bids[owner+1] = int64(c.size - c.rank); owner == c.p.owner {
+					bids[owner+1] += int64(c.size)
 				}
 			}
 		}
 		best := slices.Clone(bids)
-		if err := s.comm.AllReduce(kernels.Of(best), kernels.Max); err != nil {
+		if err := c.comm.AllReduce(kernels.Of(best), kernels.Max); err != nil {
 			return 0, nil, err
 		}
 		if part := slices.Index(best, 0); part >= 0 {

@@ -63,10 +63,10 @@ func (s *Session) beginWhole() {
 	s.setWholeHook(true)
 }
 
-// working records whether gorun's own code (now is true) or the user's program is calling the model. It returns the
+// setWorking records whether gorun's own code (now is true) or the user's program is calling the model. It returns the
 // previous setting.
-func (s *Session) working(now bool) (was bool) {
-	was, s.whole.working = s.whole.working, now
+func (w *wholeWeights) setWorking(now bool) (was bool) {
+	was, w.working = w.working, now
 	return was
 }
 
@@ -81,7 +81,7 @@ func (s *Session) enterLoop(yield func(Step) bool) func(Step) bool {
 	s.whole.owed, s.whole.looping, s.whole.working = false, true, true
 	s.setWholeHook(true) // also frees the compiled full model
 	return func(step Step) bool {
-		defer s.working(s.working(false))
+		defer s.whole.setWorking(s.whole.setWorking(false))
 		return yield(step)
 	}
 }
@@ -95,16 +95,16 @@ func (s *Session) endLoop() {
 		w.looping, w.working = false, false
 		return
 	}
-	s.exitLoop()
+	s.whole.exitLoop()
 	s.offerWhole(true)
 	w.after = s.st.step + 1
 }
 
 // exitLoop marks rank 0's full copy of a partitioned model as outdated. It is called after every loop over Steps,
 // however it ended.
-func (s *Session) exitLoop() {
-	if s.whole.looping {
-		s.whole = wholeWeights{owed: true}
+func (w *wholeWeights) exitLoop() {
+	if w.looping {
+		*w = wholeWeights{owed: true}
 	}
 }
 
@@ -114,7 +114,7 @@ func (s *Session) offerWhole(wanted bool) {
 	if !s.whole.owed || s.err != nil {
 		return
 	}
-	defer s.working(s.working(true))
+	defer s.whole.setWorking(s.whole.setWorking(true))
 	defer s.p.doing.Set(steptime.Works)
 	said := []int64{-1} // or the version to gather
 	if wanted {
@@ -133,8 +133,8 @@ func (s *Session) offerWhole(wanted bool) {
 // gatherWhole gathers the full trained weights of a partitioned model on rank 0. If chosen is another version of
 // the weights, such as their moving average, it gathers that version too. It is collective.
 func (s *Session) gatherWhole(chosen shardstore.Version) (err error) {
-	if s.catalog == nil {
-		if s.catalog, err = s.newCatalog(); err != nil {
+	if s.saving.catalog == nil {
+		if s.saving.catalog, err = s.saving.newCatalog(); err != nil {
 			return err
 		}
 	}
@@ -143,10 +143,10 @@ func (s *Session) gatherWhole(chosen shardstore.Version) (err error) {
 	}
 	w, copies := &s.whole, s.st.copies
 	w.owed = false
-	w.trained, err = s.catalog.Gather(shardstore.Trained, &copies[0])
+	w.trained, err = s.saving.catalog.Gather(shardstore.Trained, &copies[0])
 	w.chosen = w.trained
 	if err == nil && chosen != shardstore.Trained {
-		w.chosen, err = s.catalog.Gather(chosen, &copies[1])
+		w.chosen, err = s.saving.catalog.Gather(chosen, &copies[1])
 	}
 	if w.err = cmp.Or(copies[0].Err(), copies[1].Err()); err != nil || w.err != nil || s.rank != 0 {
 		return err

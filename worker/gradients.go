@@ -8,13 +8,13 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 )
 
-// limits returns the maximum sizes of this session's gradient buckets: State.BucketBytes if it is set, and
+// bucketLimits returns the maximum sizes of this session's gradient buckets: State.BucketBytes if it is set, and
 // otherwise sizes derived from the cost model.
-func (s *Session) limits() gradsync.Limits {
-	if n := s.st.BucketBytes; n > 0 {
-		return gradsync.Limits{First: n, Rest: n}
+func (n *interconnect) bucketLimits() gradsync.Limits {
+	if count := n.st.BucketBytes; count > 0 {
+		return gradsync.Limits{First: count, Rest: count}
 	}
-	return gradsync.LimitsFor(s.comm.World(), s.links, len(sharing(s.mesh, s.rank)) == s.size)
+	return gradsync.LimitsFor(n.comm.World(), n.links, len(sharing(n.mesh, n.rank)) == n.size)
 }
 
 // checkWire returns an error unless gradients can be all-reduced in type t, the value of State.Wire.
@@ -37,9 +37,9 @@ func sparseParams(m Model) []int {
 // mayUsePeerAccess reports whether the GPUs may sum gradients by reading each other's memory (CUDA peer access).
 // The placement of ranks on hosts must allow it, and no setting may require the gradients to go through host
 // memory.
-func (s *Session) mayUsePeerAccess() bool {
-	return s.st.coordinates() == 1 && gradsync.FitsPeerAccess(world(s.gen)) && s.p.network.Transport != TransportTCP && s.p.network.Algorithm == "" &&
-		s.p.device.Kind != "" && s.p.device.Kind != control.DeviceCPU && (s.st.Wire == 0 || s.st.Wire == kernels.Float32)
+func (n *interconnect) mayUsePeerAccess() bool {
+	return n.st.coordinates() == 1 && gradsync.FitsPeerAccess(world(n.gen)) && n.p.network.Transport != TransportTCP && n.p.network.Algorithm == "" &&
+		n.p.device.Kind != "" && n.p.device.Kind != control.DeviceCPU && (n.st.Wire == 0 || n.st.Wire == kernels.Float32)
 }
 
 // logRoute logs whether gradients are reduced on the GPUs, or why they go through host memory. It does so only when

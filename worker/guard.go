@@ -50,8 +50,8 @@ func (p *process) guardLayout() string {
 
 // handleNonFinite applies the --on-nan policy to a non-finite step. A nil result means that the step is skipped.
 // All ranks make the same decision.
-func (s *Session) handleNonFinite(e *NonFiniteError) error {
-	switch k := &s.st.bad; s.p.guards.OnNaN {
+func (r *recovery) handleNonFinite(e *NonFiniteError) error {
+	switch k := &r.st.bad; r.p.guards.OnNaN {
 	case control.OnNaNSkip:
 		if k.row == maxSkips {
 			e.Tried = fmt.Sprintf("the previous %d steps were skipped for the same reason", maxSkips)
@@ -60,18 +60,18 @@ func (s *Session) handleNonFinite(e *NonFiniteError) error {
 		k.row++
 		k.skipped++
 		if k.skipped <= maxSkips || k.skipped%100 == 0 { // limit the log volume
-			s.Log("step %d is skipped on all ranks: %s on rank %d is not finite (%d skipped so far)", e.Step, e.What, e.Rank, k.skipped)
+			r.log("step %d is skipped on all ranks: %s on rank %d is not finite (%d skipped so far)", e.Step, e.What, e.Rank, k.skipped)
 		}
 		return nil
 	case control.OnNaNRestore:
-		return s.restoreCheckpoint(e)
+		return r.restoreCheckpoint(e)
 	}
 	return e
 }
 
 // restoreCheckpoint ends the session on all ranks, so that the next one starts from the latest checkpoint.
-func (s *Session) restoreCheckpoint(e *NonFiniteError) error {
-	k := &s.st.bad
+func (r *recovery) restoreCheckpoint(e *NonFiniteError) error {
+	k := &r.st.bad
 	switch {
 	case k.bad == e.Step:
 		e.Tried = "it happened again after restoring a checkpoint"
@@ -82,7 +82,7 @@ func (s *Session) restoreCheckpoint(e *NonFiniteError) error {
 	}
 	k.returns++
 	k.bad = e.Step
-	to, err := s.dropState()
+	to, err := r.dropState()
 	switch {
 	case err != nil:
 		return err
@@ -102,41 +102,41 @@ const noCheckpoint, unusableCheckpoint = -1, -2
 
 // dropState marks this rank's state as invalid, and returns the step of the checkpoint that the next generation
 // will start from. It is collective.
-func (s *Session) dropState() (int64, error) {
+func (r *recovery) dropState() (int64, error) {
 	// A checkpoint that all ranks have written can still be published.
-	if err := s.publishNow(); err != nil {
+	if err := r.saving.publishNow(); err != nil {
 		return 0, err
 	}
 	to := []int64{math.MinInt64}
-	if s.rank == 0 {
-		s.p.doing.Set(steptime.Saves)
-		step, err := s.newestSaved()
+	if r.rank == 0 {
+		r.doing.Set(steptime.Saves)
+		step, err := r.saving.newestSaved()
 		to[0] = int64(step)
 		switch {
 		case errors.Is(err, checkpoint.ErrNone):
 			to[0] = noCheckpoint
 		case err != nil:
 			to[0] = unusableCheckpoint
-			s.Log("warning: %v", err)
+			r.log("warning: %v", err)
 		}
 	}
 	// This rank's state must not be used again, even if other ranks fail. No rank leaves the all-reduce before all
 	// ranks have reached this point.
-	s.st.ready = false
-	s.p.doing.Set(steptime.Waits)
-	err := s.comm.AllReduce(kernels.Of(to), kernels.Max)
-	s.p.doing.Set(steptime.Works)
+	r.st.ready = false
+	r.doing.Set(steptime.Waits)
+	err := r.comm.AllReduce(kernels.Of(to), kernels.Max)
+	r.doing.Set(steptime.Works)
 	return to[0], err
 }
 
 // newestSaved returns the step of the latest valid checkpoint, including one that is still being published.
-func (s *Session) newestSaved() (step int, err error) {
-	if err := s.p.saver.Wait(s.ctx); err != nil {
+func (c *checkpointer) newestSaved() (step int, err error) {
+	if err := c.p.saver.Wait(c.ctx); err != nil {
 		return 0, err
 	}
-	found, err := s.p.archive.Stream(s.ctx, cmp.Or(s.p.archive.Lineage(), s.st.lineage), func(checkpoint.Piece) error { return nil })
-	if err == nil && found.Meta.Step > s.jobStep() {
-		err = fmt.Errorf("%s is ahead of this run, which is at step %d: use a separate directory for each run", found.Path, s.jobStep())
+	found, err := c.p.archive.Stream(c.ctx, cmp.Or(c.p.archive.Lineage(), c.st.lineage), func(checkpoint.Piece) error { return nil })
+	if err == nil && found.Meta.Step > c.p.jobStep(c.st) {
+		err = fmt.Errorf("%s is ahead of this run, which is at step %d: use a separate directory for each run", found.Path, c.p.jobStep(c.st))
 	}
 	return found.Meta.Step, err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/cost/sizing"
 	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/topology"
+	"github.com/gorun-ml/gorun/worker/internal/pipeline"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
@@ -23,13 +24,22 @@ func (p *process) checkState(st *State) error {
 	return p.counts.check(st, nil, int64(ram.Total()))
 }
 
+// A compiler compiles the model for a batch size, within the host's memory.
+type compiler struct {
+	*rankGroup
+	p        *process
+	st       *State
+	parallel *parallelism
+	budget   budget // for a model with a frozen base
+}
+
 // checkSteps rejects batches whose activations do not fit in host memory together with the state. It skips ranks on
 // a GPU and models with a memory budget, which are checked elsewhere.
-func (s *Session) checkSteps(p Sampler) error {
-	if s.p.gpu != nil || s.budget.host > 0 {
+func (c *compiler) checkSteps(p Sampler) error {
+	if c.p.gpu != nil || c.budget.host > 0 {
 		return nil
 	}
-	return rankCounts{s.size, s.localRanks()}.check(s.st, &p, int64(ram.Total()))
+	return rankCounts{c.size, c.localRanks()}.check(c.st, &p, int64(ram.Total()))
 }
 
 // check returns an error with advice if this host's ranks need more memory than the host has, even by the lower bound
@@ -84,47 +94,37 @@ func (e *RoomError) Error() string {
 // before the ranks allocate that state, and tells the model how much memory remains for a step. It applies only to
 // a model with frozen weights (see HasFrozenBase). It skips a model-parallel model, which is not partitioned yet at
 // this point; checkState and checkSteps cover that case.
-func (s *Session) checkMemoryBudget() error {
-	m, ok := s.st.Model.(HasFrozenBase)
-	if !ok || s.st.coordinates() > 1 || !m.Within(0) {
+func (c *compiler) checkMemoryBudget() error {
+	m, ok := c.st.Model.(HasFrozenBase)
+	if !ok || c.st.coordinates() > 1 || !m.Within(0) {
 		return nil
 	}
 	frozen, _ := m.Base()
-	own := bytesIn(s.st.all) + bytesIn(m.Params()) // parameters count twice, for their gradients
-	b := budget{host: int64(ram.Total()), ranks: s.localRanks(), shared: bytesIn(frozen), own: own}
-	for _, t := range s.st.all {
-		if n := int64(len(t.Data.Bytes)); s.st.host.Shares(tensor.Tensor(t)) {
+	own := bytesIn(c.st.all) + bytesIn(m.Params()) // parameters count twice, for their gradients
+	b := budget{host: int64(ram.Total()), ranks: c.localRanks(), shared: bytesIn(frozen), own: own}
+	for _, t := range c.st.all {
+		if n := int64(len(t.Data.Bytes)); c.st.host.Shares(tensor.Tensor(t)) {
 			b.shared, b.own = b.shared+n, b.own-n
 		}
 	}
 	if b.host == 0 {
 		return nil
 	}
-	s.budget = b
+	c.budget = b
 	m.Within(b.room())
 	return BadInput(b.check())
 }
 
 // compile compiles the model for the given number of rows.
-func (s *Session) compile(rows int) error {
-	err := s.st.Model.Compile(rows)
+func (c *compiler) compile(rows int) error {
+	err := c.st.Model.Compile(rows)
 	if short := (*RoomError)(nil); errors.As(err, &short) {
-		return BadInput(s.budget.refuse(short.Needs, rows, s.st.microBatches))
+		return BadInput(c.budget.refuse(short.Needs, rows, c.st.microBatches))
 	}
 	if err != nil {
 		return fmt.Errorf("compiling the model for %d rows: %w", rows, err)
 	}
 	return nil
-}
-
-// localRanks returns the number of ranks on this host.
-func (s *Session) localRanks() (n int) {
-	for _, m := range s.gen.Members {
-		if m.Host == s.gen.Members[s.rank].Host {
-			n++
-		}
-	}
-	return n
 }
 
 // A budget holds a host's total memory and the memory that its ranks need for weights, gradients and optimizer
@@ -169,4 +169,17 @@ func bytesIn(tensors []Tensor) (n int64) {
 		n += int64(len(t.Data.Bytes))
 	}
 	return n
+}
+
+// describeChunks passes the description of each compiled model chunk (virtual pipeline stage) to this rank's
+// pipeline stage. It does nothing without pipeline parallelism.
+func (c *compiler) describeChunks() {
+	if c.parallel.stage == nil {
+		return
+	}
+	chunks := make([]pipeline.Chunk, c.st.role(c.parallel.Coordinate).Chunks)
+	for i := range chunks {
+		chunks[i] = pipeline.Chunk(c.st.Model.(PipelineModel).Chunk(i))
+	}
+	c.parallel.stage.SetChunks(chunks)
 }

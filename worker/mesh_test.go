@@ -88,8 +88,8 @@ func TestARoleIsKeptForANewcomer(t *testing.T) {
 		start()
 		must(s.recoverState())
 		s.st.step, m.params[rank][0] = 5, 42
-		must(s.handOver([]int{0}))
-		must(s.disconnectModel())
+		must(s.recovery.handOver([]int{0}))
+		must(s.parallel.disconnectModel(s.st))
 		if rank == 1 {
 			start()
 		}
@@ -97,6 +97,6 @@ func TestARoleIsKeptForANewcomer(t *testing.T) {
 		if held := s.st.store.Keys(); s.st.step != 5 || m.params[rank][0] != 42 || len(held) != 1 {
 			t.Errorf("rank %d has %v after %d steps, and the shards %v: want 42 after 5, and one shard", rank, m.params[rank], s.st.step, held)
 		}
-		must(s.disconnectModel())
+		must(s.parallel.disconnectModel(s.st))
 	})
 }

@@ -112,8 +112,8 @@ func targetCandidates(inputs []modelInput, output int) []int {
 }
 
 // describeInputs returns the model's inputs and the width of its output.
-func (s *Session) describeInputs() (inputs []modelInput, output int, err error) {
-	m, f := s.st.Model, s.stepper.feed
+func (e *evaluator) describeInputs(feed *input.Feed) (inputs []modelInput, output int, err error) {
+	m := e.st.Model
 	features := []int{0}
 	if d, ok := m.(interface {
 		DescribeOutput() (width int, inputs []int)
@@ -126,20 +126,20 @@ func (s *Session) describeInputs() (inputs []modelInput, output int, err error) 
 		}
 		output = out.Data.Len() / m.Rows()
 	}
-	widths := f.Widths()
-	for i, name := range f.Names() {
-		inputs = append(inputs, modelInput{name: name, width: widths[i], feature: slices.Contains(features, i), classes: f.Index(i).Negative})
+	widths := feed.Widths()
+	for i, name := range feed.Names() {
+		inputs = append(inputs, modelInput{name: name, width: widths[i], feature: slices.Contains(features, i), classes: feed.Index(i).Negative})
 	}
 	return inputs, output, nil
 }
 
 // chooseTarget decides which input the validation's metrics get as their target, once per process.
-func (s *Session) chooseTarget() error {
-	r := s.st.record
+func (e *evaluator) chooseTarget(feed *input.Feed) error {
+	r := e.st.record
 	if r == nil || r.target != nil {
 		return nil
 	}
-	names := s.stepper.feed.Names()
+	names := feed.Names()
 	target := len(names) - 1
 	switch {
 	case r.Target != "":
@@ -148,9 +148,9 @@ func (s *Session) chooseTarget() error {
 			return BadInput(fmt.Errorf("worker.Validation: Target is %q, but the model's inputs are %s",
 				r.Target, strings.Join(names, ", ")))
 		}
-	case len(names) > 2 && len(r.Metrics) > 0 && s.parallel.scores():
+	case len(names) > 2 && len(r.Metrics) > 0 && e.parallel.scores():
 		var err error
-		if target, err = s.inferTarget(); err != nil {
+		if target, err = e.inferTarget(feed); err != nil {
 			return err
 		}
 	}
@@ -160,8 +160,8 @@ func (s *Session) chooseTarget() error {
 
 // inferTarget returns the index of the input that validation metrics should get as their target, for a model with
 // more than two inputs.
-func (s *Session) inferTarget() (int, error) {
-	inputs, output, err := s.describeInputs()
+func (e *evaluator) inferTarget(feed *input.Feed) (int, error) {
+	inputs, output, err := e.describeInputs(feed)
 	if err != nil {
 		return 0, err
 	}
@@ -170,7 +170,7 @@ func (s *Session) inferTarget() (int, error) {
 	case len(candidates) == 0 || slices.Equal(candidates, []int{last}):
 		return last, nil
 	case len(candidates) == 1:
-		s.Log("note: validation metrics use input %s as their target; set Validation.Target to choose another",
+		e.log("note: validation metrics use input %s as their target; set Validation.Target to choose another",
 			inputs[candidates[0]].name)
 		return candidates[0], nil
 	}
@@ -179,14 +179,14 @@ func (s *Session) inferTarget() (int, error) {
 		names = append(names, inputs[i].name)
 	}
 	choice := "set Validation.Target to one of " + strings.Join(names, ", ")
-	for _, name := range s.st.record.names {
-		if needsTarget(s.st.record.Metrics[name]) {
+	for _, name := range e.st.record.names {
+		if needsTarget(e.st.record.Metrics[name]) {
 			return 0, BadInput(fmt.Errorf("worker.Validation: metric %q needs a target, and several inputs fit: %s",
 				name, choice))
 		}
 	}
 	// A custom metric may ignore its target, or rely on getting the last input.
-	s.Log("warning: validation metrics get the last input, %s, as their target, but several inputs fit: %s",
+	e.log("warning: validation metrics get the last input, %s, as their target, but several inputs fit: %s",
 		inputs[last].name, choice)
 	return last, nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/collective/transport/shm"
 	"github.com/gorun-ml/gorun/collective/transport/tcp"
+	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/internal/linkmon"
@@ -174,24 +176,36 @@ func (n Network) satisfied(mesh transport.Mesh, members []rendezvous.Member, ran
 	return nil
 }
 
+// An interconnect holds a generation's transport and its cost model, and watches the links between hosts.
+type interconnect struct {
+	*rankGroup
+	p     *process
+	st    *State
+	mesh  transport.Mesh
+	links topology.Links
+	watch *linkmon.Watch // nil on one host
+
+	reducedElsewhere int64 // Outcome.ReducedBytes of the last step
+}
+
 // reportAlgorithm logs a message if some or all gradients are not summed by the all-reduce algorithm that the user
 // requested. It does so once per call of Run.
-func (s *Session) reportAlgorithm() {
-	used, asked := s.p.network.Algorithm, s.p.algorithm
-	if used == "" || s.size == 1 || s.st.inherited {
+func (n *interconnect) reportAlgorithm() {
+	used, asked := n.p.network.Algorithm, n.p.algorithm
+	if used == "" || n.size == 1 || n.st.inherited {
 		return
 	}
 	if asked != "" && asked != used {
-		s.Log("warning: algorithm %s is not used, because the program sets Network.Algorithm to %s", asked, used)
+		n.log("warning: algorithm %s is not used, because the program sets Network.Algorithm to %s", asked, used)
 	}
-	if s.st.Model != nil && (len(s.st.tables) > 0 || len(sparseParams(s.st.Model)) > 0) {
-		s.Log("note: algorithm %s sums the dense gradients only; sparse gradients are exchanged as rows", used)
+	if n.st.Model != nil && (len(n.st.tables) > 0 || len(sparseParams(n.st.Model)) > 0) {
+		n.log("note: algorithm %s sums the dense gradients only; sparse gradients are exchanged as rows", used)
 	}
 }
 
 // Transport returns the transport that this rank uses: "shm", "tcp", "shm+tcp" if it uses both, or "none" for a
 // single rank.
-func (s *Session) Transport() string { return transportName(s.mesh, s.rank, s.size) }
+func (s *Session) Transport() string { return transportName(s.net.mesh, s.rank, s.size) }
 
 func transportName(mesh transport.Mesh, rank, size int) string {
 	switch n := len(sharing(mesh, rank)); {
@@ -207,7 +221,7 @@ func transportName(mesh transport.Mesh, rank, size int) string {
 
 // Links returns the cost model for communication between the session's ranks. It is the same on all ranks, and
 // determines the choice of algorithms and bucket sizes.
-func (s *Session) Links() topology.Links { return s.links }
+func (s *Session) Links() topology.Links { return s.net.links }
 
 // linksOf describes this rank's connections in a generation to the link monitor.
 func (p *process) linksOf(mesh transport.Mesh, gen rendezvous.Generation, rank int) linkmon.Generation {
@@ -226,31 +240,58 @@ func (p *process) costs(mesh transport.Mesh, gen rendezvous.Generation, rank int
 }
 
 // watchLinks starts monitoring the links between hosts, and reports slow links at job start. It is collective.
-func (s *Session) watchLinks() error {
-	s.watch = s.p.links.Watch(s.p.linksOf(s.mesh, s.gen, s.rank), linkmon.WatchOptions{
-		Predict: s.predictSums, Log: s.Log, Replan: s.p.elastic && s.p.cache != "" && !s.p.network.Deterministic,
+func (n *interconnect) watchLinks() error {
+	n.watch = n.p.links.Watch(n.p.linksOf(n.mesh, n.gen, n.rank), linkmon.WatchOptions{
+		Predict: n.predictSums, Log: n.log, Replan: n.p.elastic && n.p.cache != "" && !n.p.network.Deterministic,
 	})
-	if s.watch == nil || s.gen.ID > 1 || len(s.links.Pairs) == 0 {
+	if n.watch == nil || n.gen.ID > 1 || len(n.links.Pairs) == 0 {
 		return nil
 	}
-	_, err := s.watch.Measure() // the costs were just measured, so ignore changes
+	_, err := n.watch.Measure() // the costs were just measured, so ignore changes
 	return err
 }
 
 // predictSums returns the expected time of a step's all-reduces.
-func (s *Session) predictSums() time.Duration {
-	return topology.Select(s.comm.World(), topology.Collective{Kind: topology.AllReduce}, s.reducedBytes(), s.links).Time
+func (n *interconnect) predictSums() time.Duration {
+	return topology.Select(n.comm.World(), topology.Collective{Kind: topology.AllReduce}, n.reducedBytes(), n.links).Time
 }
 
 // checkLinks measures the bandwidth between hosts. It runs between two steps. If a link has changed speed and the
 // collective algorithms were chosen from measured costs, checkLinks marks those costs as outdated. leaveIfDue
 // then ends the session after the loop body. It is collective.
-func (s *Session) checkLinks() error {
-	s.p.doing.Set(steptime.Waits)
-	defer s.p.doing.Set(steptime.Works)
-	changed, err := s.watch.Measure()
+func (n *interconnect) checkLinks() error {
+	n.doing.Set(steptime.Waits)
+	defer n.doing.Set(steptime.Works)
+	changed, err := n.watch.Measure()
 	if changed {
-		s.p.links.Invalidate()
+		n.p.links.Invalidate()
 	}
 	return err
+}
+
+// reducedBytes returns the number of bytes that a step all-reduces. With a model, this is the size of its
+// gradients. Without one, it is the total of the last step's all-reduces that are still in the communicator's log
+// of recent operations (Comm.Flight), plus Outcome.ReducedBytes.
+func (n *interconnect) reducedBytes() (bytes int64) {
+	if n.st.Model != nil {
+		return int64(bucketBytes(n.st))
+	}
+	for _, op := range n.comm.Flight() {
+		if op.Step == n.st.step && op.Operation == topology.AllReduce.String() {
+			bytes += op.Bytes
+		}
+	}
+	return bytes + n.reducedElsewhere
+}
+
+// describeSetup describes this rank's host, CPUs and network for a benchmark report. It is called after the last step.
+func (n *interconnect) describeSetup() *control.Setup {
+	setup := &control.Setup{
+		Host: n.p.self.Host, Cores: n.p.cores, Machine: machineID(), MachineCores: runtime.NumCPU(),
+		Algorithm: cmp.Or(n.p.network.Algorithm, control.AlgorithmAuto), Bytes: n.reducedBytes(),
+	}
+	if len(n.comm.World().ByHost()) > 1 {
+		setup.LatencySeconds, setup.GBps = n.links.Remote.Latency.Seconds(), cmp.Or(n.links.NICGBps, n.links.Remote.GBps)
+	}
+	return setup
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
@@ -76,27 +75,32 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 	if s.st.Foreign == nil {
 		return s.fail(errors.New("EndStep needs a State that is Foreign"))
 	}
-	if err := s.checkHeld(); err != nil {
+	if err := s.saving.checkHeld(); err != nil {
 		return s.fail(err)
 	}
 	s.st.step++
 	s.p.emergency.empty.Store(false)
-	s.reducedElsewhere = o.ReducedBytes
+	s.net.reducedElsewhere = o.ReducedBytes
 	s.st.after.epoch = max(o.Epoch-1, 0)
 	s.p.at.Store(int64(s.jobStep()))
 	s.comm.At(s.st.step + 1)
 	b := &s.ownTimings
 	b.Record(steptime.Compute)
 	b.SplitCompute(o.Comm, o.Optimizer, o.Wait)
-	s.prepareReplicated(o)
+	if !o.Skipped {
+		s.st.bad.row = 0
+	}
+	if r, ok := s.st.Foreign.(Replicated); ok && s.size > 1 && s.Verifies() {
+		s.verifier.state = s.snapshot.refresh(r, s.p.guards.VerifyEvery)
+	}
 
 	all, sums, err := s.exchangeOutcome(o, meet)
 	b.Record(steptime.Wait)
 	if err != nil {
 		if o.Snapshot {
 			o.Samples *= s.size
-			s.hold(o.report(s.totals(o)), b)
-			s.release()
+			s.reporter.queue(o.report(s.totals(o)), b)
+			s.reporter.flush()
 		}
 		return s.fail(err)
 	}
@@ -105,13 +109,13 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 		// Without BeginEpoch, the end of an epoch is detected only at the first step of the next.
 		AtLimit: sums[totalBeyond] > 0 || s.atMaxSteps(),
 	})
-	if do.Repair && s.verifier != nil {
-		if err := s.repairReplicated(); err != nil {
+	if do.Repair && s.verifier.state != nil {
+		if _, err := s.verifier.check(); err != nil {
 			return s.fail(err)
 		}
 	}
 	err = s.concludeStep(do, o.report(sums), b)
-	s.release()
+	s.reporter.flush()
 	err = cmp.Or(err, s.leaveIfDue())
 	if do.Next == protocol.MeasureLinks && errors.As(err, new(restartError)) {
 		return ErrResized // no rank has failed, so the program must not treat this as a failure
@@ -176,7 +180,7 @@ func (s *Session) NotFinite(rank int, what string) error {
 	if !ok {
 		return s.fail(errors.New("NotFinite needs a State whose Foreign is Replicated"))
 	}
-	err := s.handleNonFinite(&NonFiniteError{Step: s.st.step + 1, Rank: rank, What: what})
+	err := s.recovery.handleNonFinite(&NonFiniteError{Step: s.st.step + 1, Rank: rank, What: what})
 	if !s.st.ready {
 		r.Drop()
 	}
@@ -189,46 +193,3 @@ func (s *Session) NotFinite(rank int, what string) error {
 // Verifies reports whether the ranks should check that their state and their data match. It returns false with
 // --verify-every 0.
 func (s *Session) Verifies() bool { return s.p.guards.VerifyEvery > 0 }
-
-// prepareReplicated sets up the check that all ranks have the same snapshot of a Replicated state. The ranks
-// compare a hash of the latest snapshot in the step's control vector.
-func (s *Session) prepareReplicated(o Outcome) {
-	r, ok := s.st.Foreign.(Replicated)
-	if !ok {
-		return
-	}
-	if !o.Skipped {
-		s.st.bad.row = 0
-	}
-	s.verifier = nil
-	tensors, err := r.Tensors()
-	if err != nil || s.size == 1 || !s.Verifies() {
-		return // the error is reported when a checkpoint needs the tensors
-	}
-	s.verifier = &stateVerifier{tensors: tensors, every: s.p.guards.VerifyEvery}
-	for _, t := range tensors {
-		s.verifier.bytes += len(t.Data.Bytes)
-	}
-}
-
-// repairReplicated overwrites any snapshot that differs from the majority's. The job fails if the difference keeps
-// recurring, or if there is no majority. It is collective.
-func (s *Session) repairReplicated() error {
-	r, ok := s.st.Foreign.(Replicated)
-	if !ok {
-		return nil
-	}
-	splits, err := s.splits()
-	if err != nil || len(splits) == 0 {
-		return err
-	}
-	s.repairs++
-	if _, majority := splits[0].from(); !majority || s.repairs > maxRepairs {
-		return diverged{disagreement{splits[0].odd()[0], fmt.Errorf("after step %d, %s is not the same on all ranks: "+
-			"change weights in the same way on every rank, and pass a custom solver's state to job.Keep", s.st.step, splits[0].name)}}
-	}
-	if _, err := s.repair(); err != nil {
-		return err
-	}
-	return r.Reload()
-}

@@ -38,18 +38,3 @@ func repanic(err error) {
 		panic(p.Value)
 	}
 }
-
-// notes returns the result of State.Notes. An emergency checkpoint is saved without the notes if that hook panics.
-func (s *Session) notes() map[string]string {
-	if s.st.Notes == nil {
-		return nil
-	}
-	if s.gen.Emergency {
-		defer func() {
-			if value := recover(); value != nil {
-				s.Log("warning: the checkpoint has no notes, because State.Notes panicked: %v", value)
-			}
-		}()
-	}
-	return s.st.Notes()
-}

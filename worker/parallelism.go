@@ -99,20 +99,20 @@ func (st *State) lanes() int {
 
 // arrange returns a device mesh of the ranks in members. If possible, each rank keeps the tensor-parallel shard and
 // pipeline stage that it currently holds according to ranks.
-func (s *Session) arrange(members []int, ranks *census) *mesh.Mesh {
-	current := make([]int, s.size)
-	for r, status := range ranks.status {
-		current[r] = int(status.Coordinate)
+func (r *recovery) arrange(members []int, ranks *census) *mesh.Mesh {
+	current := make([]int, r.size)
+	for peer, status := range ranks.status {
+		current[peer] = int(status.Coordinate)
 	}
-	return mesh.Arrange(s.st.settings().Shape, members, current, s.comm.World().Hosts, s.st.SecondCopy)
+	return mesh.Arrange(r.st.settings().Shape, members, current, r.comm.World().Hosts, r.st.SecondCopy)
 }
 
 // joinMesh arranges all ranks on a device mesh, shrinks this rank's model to its tensor-parallel shard and pipeline
 // stage, and opens the rank's process groups. It is collective.
-func (s *Session) joinMesh(ranks *census) (err error) {
-	st, p := s.st, &s.parallel
-	p.mesh = s.arrange(allRanks(s.size), ranks)
-	p.Position = p.mesh.Positions[s.rank]
+func (r *recovery) joinMesh(ranks *census) (err error) {
+	st, p := r.st, r.parallel
+	p.mesh = r.arrange(allRanks(r.size), ranks)
+	p.Position = p.mesh.Positions[r.rank]
 	if st.coordinates() > 1 {
 		moves := !st.ready || st.store.Coordinate != p.Coordinate
 		if moves {
@@ -120,7 +120,7 @@ func (s *Session) joinMesh(ranks *census) (err error) {
 				return err
 			}
 		}
-		layout, err := s.exchangeModules()
+		layout, err := r.exchangeModules()
 		if err == nil && moves {
 			err = st.setModel(layout, p.Coordinate)
 		}
@@ -128,7 +128,7 @@ func (s *Session) joinMesh(ranks *census) (err error) {
 			return err
 		}
 	}
-	p.groups, err = groups.Open(s.comm, p.mesh, st.store.Layout)
+	p.groups, err = groups.Open(r.comm, p.mesh, st.store.Layout)
 	return err
 }
 
@@ -154,20 +154,20 @@ func (st *State) take(coordinate int) error {
 // exchangeModules all-gathers descriptions of the tensors in each rank's part of the model, and returns the
 // resulting layout of the whole model. It fails if data-parallel peers have different tensors, or if the frozen
 // weights differ. It is collective.
-func (s *Session) exchangeModules() (*mesh.Layout, error) {
-	own, err := s.st.describeModel()
+func (r *recovery) exchangeModules() (*mesh.Layout, error) {
+	own, err := r.st.describeModel()
 	if err != nil {
 		return nil, err
 	}
-	kinds, kindOf, err := shardstore.Exchange(s.comm, own)
+	kinds, kindOf, err := shardstore.Exchange(r.comm, own)
 	if err != nil {
 		return nil, err
 	}
-	m := s.parallel.mesh
+	m := r.parallel.mesh
 	for rank, at := range m.Positions {
 		if first := m.Replicas[0][at.Coordinate]; kindOf[rank] != kindOf[first] {
 			return nil, disagreement{rank, fmt.Errorf("ranks %d and %d have different tensors for %v: start all ranks with the same program and flags",
-				rank, first, s.st.role(at.Coordinate))}
+				rank, first, r.st.role(at.Coordinate))}
 		}
 	}
 	var modules []mesh.Module
@@ -180,7 +180,7 @@ func (s *Session) exchangeModules() (*mesh.Layout, error) {
 				rank, m.Replicas[0][0])}
 		}
 	}
-	return s.st.place(modules)
+	return r.st.place(modules)
 }
 
 // connectModel sets up the communication that the forward and backward passes need for row-sharded embedding
@@ -200,7 +200,7 @@ func (s *Session) connectModel() (err error) {
 	}
 	if st.ShardParameters && !p.spare() {
 		p.fsdp = fsdp.New(fsdp.Config{
-			Store: st.store, Peers: p.groups.Data, Owners: p.assignment.Owners[p.Coordinate], GroupBytes: s.limits().Rest,
+			Store: st.store, Peers: p.groups.Data, Owners: p.assignment.Owners[p.Coordinate], GroupBytes: s.net.bucketLimits().Rest,
 			Memory: s.p.buckets, Activity: &s.p.doing,
 		})
 	}
@@ -217,14 +217,13 @@ func (s *Session) connectModel() (err error) {
 }
 
 // disconnectModel undoes joinMesh and connectModel. The session's transport must be closed.
-func (s *Session) disconnectModel() (err error) {
-	p := &s.parallel
-	s.st.runSharded = nil
+func (p *parallelism) disconnectModel(st *State) (err error) {
+	st.runSharded = nil
 	if p.groups == nil {
 		return nil
 	}
 	if p.groups.Tensor != nil {
-		s.st.Model.(Splittable).SumParts(nil)
+		st.Model.(Splittable).SumParts(nil)
 	}
 	if p.stage != nil {
 		err = p.stage.Close()
@@ -289,9 +288,9 @@ func (st *State) heldShards() []control.Shard {
 
 // joinHost connects this rank to the other ranks of its host, with which it keeps one copy of the parameters and
 // optimizer state in shared memory (State.ShareState). It is collective.
-func (s *Session) joinHost() error {
-	s.st.Optimizer.(DeviceOptimizer).RunOn(s.st.host.Log)
-	return s.st.host.Join(s.ctx, s.gen.ID, s.comm, &s.p.doing)
+func (r *recovery) joinHost() error {
+	r.st.Optimizer.(DeviceOptimizer).RunOn(r.st.host.Log)
+	return r.st.host.Join(r.ctx, r.gen.ID, r.comm, r.doing)
 }
 
 // unshare moves the training state out of the host's shared memory (State.ShareState) into this process's private
@@ -306,19 +305,6 @@ func (st *State) unshare() error {
 		st.ready, st.torn = false, true
 	}
 	return err
-}
-
-// describeChunks passes the description of each compiled model chunk (virtual pipeline stage) to this rank's
-// pipeline stage. It does nothing without pipeline parallelism.
-func (s *Session) describeChunks() {
-	if s.parallel.stage == nil {
-		return
-	}
-	chunks := make([]pipeline.Chunk, s.Role().Chunks)
-	for i := range chunks {
-		chunks[i] = pipeline.Chunk(s.st.Model.(PipelineModel).Chunk(i))
-	}
-	s.parallel.stage.SetChunks(chunks)
 }
 
 // describeShard returns a readable name for the shard k of the training state, for log and error messages.

@@ -86,7 +86,10 @@ func (h *phases) epochs() (n int) {
 }
 
 // jobStep returns the number of steps that the job has applied, over all calls to Run so far.
-func (s *Session) jobStep() int { return s.p.phases.steps() + s.st.step }
+func (s *Session) jobStep() int { return s.p.jobStep(s.st) }
+
+// jobStep adds the steps of earlier calls to Run to those of st.
+func (p *process) jobStep(st *State) int { return p.phases.steps() + st.step }
 
 // renumber converts a report's steps and epochs from counts within the current call to Run to job-wide counts. A 0
 // means unknown and is left unchanged.
@@ -177,22 +180,22 @@ func (st *State) rewind() {
 }
 
 // beginPhase initializes the state for a second or later call to Run that has no checkpoint yet, in place of
-// Session.first. Training starts from the State as the program has prepared it.
-func (s *Session) beginPhase() error {
-	h := &s.p.phases
+// loader.load. Training starts from the State as the program has prepared it.
+func (l *loader) beginPhase() error {
+	h := &l.p.phases
 	if h.replayed {
-		return s.phaseLost()
+		return l.phaseLost()
 	}
-	s.st.lineage = cmp.Or(h.Lineage, s.p.mark)
-	if s.p.saves.Dir == "" {
+	l.st.lineage = cmp.Or(h.Lineage, l.p.mark)
+	if l.p.saves.Dir == "" {
 		return nil
 	}
-	s.p.doing.Set(steptime.Saves)
-	return s.p.storePhases(s.ctx)
+	l.doing.Set(steptime.Saves)
+	return l.p.storePhases(l.ctx)
 }
 
-func (s *Session) phaseLost() error {
-	return fmt.Errorf("phase %d was lost with the ranks that held it: %w of it: resume from the phase before", s.p.phases.at+1, checkpoint.ErrNone)
+func (l *loader) phaseLost() error {
+	return fmt.Errorf("phase %d was lost with the ranks that held it: %w of it: resume from the phase before", l.p.phases.at+1, checkpoint.ErrNone)
 }
 
 // phasesNote is the key in a checkpoint's metadata for the history of earlier phases (calls to Run).
@@ -210,25 +213,25 @@ func (h *phases) note(m checkpoint.Meta) {
 
 // findPhase checks that a checkpoint belongs to the program's current phase (call to Run). If it belongs to a later
 // one, findPhase adopts its history of finished phases and returns errBehind.
-func (s *Session) findPhase(m checkpoint.Meta) error {
+func (l *loader) findPhase(m checkpoint.Meta) error {
 	var found history
 	if text, ok := m.Extra[phasesNote]; ok {
 		if err := json.Unmarshal([]byte(text), &found); err != nil {
 			return fmt.Errorf("the phases of the checkpoint of step %d: %w: %w", m.Step, err, checkpoint.ErrDamaged)
 		}
 	}
-	switch h := &s.p.phases; {
+	switch h := &l.p.phases; {
 	case len(found.Finished) < h.at:
-		return s.phaseLost()
+		return l.phaseLost()
 	case len(found.Finished) == h.at:
 		return nil
 	}
 	for _, f := range found.Finished {
-		if err := s.p.loadPhase(s.ctx, f); err != nil {
+		if err := l.p.loadPhase(l.ctx, f); err != nil {
 			return err
 		}
 	}
-	s.p.phases.history = found
+	l.p.phases.history = found
 	return errBehind
 }
 

@@ -62,20 +62,20 @@ func (f *phase) validated() map[string]float64 {
 // agreeOnPhase makes the ranks agree on which call to Run (phase) the job is in. If some ranks are behind, the most
 // advanced rank sends them the results of the finished phases, and agreeOnPhase returns errBehind on all ranks. It
 // is collective.
-func (s *Session) agreeOnPhase() error {
-	if s.gen.ID == 1 {
+func (r *recovery) agreeOnPhase() error {
+	if r.gen.ID == 1 {
 		return nil
 	}
-	h := &s.p.phases
-	ends := []int64{int64(h.at)<<32 | int64(s.size-s.rank), -int64(h.at)}
-	if err := s.comm.AllReduce(kernels.Of(ends), kernels.Max); err != nil {
+	h := &r.p.phases
+	ends := []int64{int64(h.at)<<32 | int64(r.size-r.rank), -int64(h.at)}
+	if err := r.comm.AllReduce(kernels.Of(ends), kernels.Max); err != nil {
 		return err
 	}
-	furthest, root := int(ends[0]>>32), s.size-int(int32(ends[0]))
+	furthest, root := int(ends[0]>>32), r.size-int(int32(ends[0]))
 	if furthest == int(-ends[1]) {
 		return nil
 	}
-	known, err := h.broadcast(s.comm, root, h.at < furthest)
+	known, err := h.broadcast(r.comm, root, h.at < furthest)
 	if err != nil {
 		return fmt.Errorf("the phases that have finished: %w", err)
 	}
@@ -84,7 +84,7 @@ func (s *Session) agreeOnPhase() error {
 	}
 	// The barrier keeps any rank from requesting the next generation, which would end this one, before all ranks
 	// have the history.
-	return cmp.Or(s.comm.Barrier(), error(errBehind))
+	return cmp.Or(r.comm.Barrier(), error(errBehind))
 }
 
 // broadcast sends root's history of finished phases to all ranks and returns it. A receiving rank discards the
@@ -154,7 +154,8 @@ func (p *process) replay(ctx context.Context, st *State, train func(context.Cont
 		return errors.Join(err, fabric.Close())
 	}
 	comm := collective.New(mesh, topology.World{Hosts: []int{0}}, 0, collective.Options{Lanes: lanes})
-	s := &Session{p: p, ctx: ctx, gen: p.next, size: 1, mesh: mesh, comm: comm, st: shadow, at: protocol.Position{Past: true}, replay: f}
+	s := newSession(p, shadow, rankGroup{ctx: ctx, gen: p.next, size: 1, comm: comm}, mesh, topology.Links{})
+	s.at.Past, s.replay = true, f
 	if rank, ranked := p.next.Rank(p.self.ID); ranked && !f.Collective {
 		s.rank, s.size = rank, len(p.next.Members)
 	}

@@ -4,10 +4,14 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"math"
+	"slices"
 	"strings"
 
-	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/mesh"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
 // CheckSave returns a function for State.CheckOutput that fails if Session.Save could not write to path. An empty
@@ -24,28 +28,35 @@ func CheckSave(path string) func() error {
 // Preflight checks run before the first step, and detect problems that would otherwise cause a failure only after
 // the last step. They never reject a job whose ranks have already trained, because that would lose work.
 
-// preflightCheckpoints rejects a job that would be unable to write checkpoints. It is collective.
-func (s *Session) preflightCheckpoints() error {
-	if s.gen.ID != 1 || s.p.planning != nil {
-		return nil
-	}
-	return asRefusal(s.probeCheckpoints())
+// A preflight runs the checks that precede the first step.
+type preflight struct {
+	*rankGroup
+	p  *process
+	st *State
 }
 
-// preflightOutput rejects a call to Run that would be unable to save its result. It must run after recoverState,
-// because it skips the check if the ranks already had training state from before a failure or a resize. It is
-// collective.
-func (s *Session) preflightOutput() error {
-	if s.st.inherited || s.p.planning != nil {
+// checkCheckpoints rejects a job that would be unable to write checkpoints. It is collective.
+func (f *preflight) checkCheckpoints() error {
+	if f.gen.ID != 1 || f.p.planning != nil {
 		return nil
 	}
-	check, network := s.outputChecks()
+	return asRefusal(f.probeCheckpoints())
+}
+
+// checkOutputs rejects a call to Run that would be unable to save its result. It must run after recoverState,
+// because it skips the check if the ranks already had training state from before a failure or a resize. It is
+// collective.
+func (f *preflight) checkOutputs() error {
+	if f.st.inherited || f.p.planning != nil {
+		return nil
+	}
+	check, network := f.outputChecks()
 	if check != nil {
-		if err := s.checkOutput(check); err != nil {
+		if err := f.runOutputCheck(check); err != nil {
 			return asRefusal(err)
 		}
 	}
-	s.warnOfExport(network)
+	f.warnOfExport(network)
 	return nil
 }
 
@@ -66,34 +77,22 @@ func (e preflightError) Unwrap() error { return e.error }
 
 // probeCheckpoints makes every rank write to the checkpoint location, and rank 0 read what they wrote. It is
 // collective, and all ranks return the same result.
-func (s *Session) probeCheckpoints() error {
-	if s.p.saves.Dir == "" {
+func (f *preflight) probeCheckpoints() error {
+	if f.p.saves.Dir == "" {
 		return nil
 	}
-	if err := s.p.openArchive(); err != nil {
+	if err := f.p.openArchive(); err != nil {
 		return err
 	}
-	remove, own := s.p.archive.Probe(s.ctx, s.p.mark, s.rank)
+	remove, own := f.p.archive.Probe(f.ctx, f.p.mark, f.rank)
 	defer remove()
-	if err := s.firstFailure(own); err != nil {
+	if err := f.firstFailure(own); err != nil {
 		return err
 	}
-	if s.rank == 0 {
-		own = s.p.archive.FindProbes(s.ctx, s.p.mark, s.size)
+	if f.rank == 0 {
+		own = f.p.archive.FindProbes(f.ctx, f.p.mark, f.size)
 	}
-	return s.firstFailure(own)
-}
-
-// firstFailure returns, on all ranks, the error of the lowest rank whose own error is not nil. It is collective.
-func (s *Session) firstFailure(own error) error {
-	failed := []int64{0} // the world size minus the lowest failed rank
-	if own != nil {
-		failed[0] = int64(s.size - s.rank)
-	}
-	if err := s.comm.AllReduce(kernels.Of(failed), kernels.Max); err != nil || failed[0] == 0 {
-		return err
-	}
-	return s.unsaved(s.size-int(failed[0]), own)
+	return f.firstFailure(own)
 }
 
 // outputChecks returns the checks to run before training. The first checks that the result can be saved, and the
@@ -102,22 +101,22 @@ func (s *Session) firstFailure(own error) error {
 // If State.CheckOutput is set, it is the only check. Otherwise both come from an export.Flag that names a
 // directory. The caller only warns if the second check fails, because the program may export a network other than
 // State.Model.
-func (s *Session) outputChecks() (output, network func() error) {
-	output = s.st.CheckOutput
-	flag.VisitAll(func(f *flag.Flag) {
-		value, ok := f.Value.(interface {
+func (f *preflight) outputChecks() (output, network func() error) {
+	output = f.st.CheckOutput
+	flag.VisitAll(func(option *flag.Flag) {
+		value, ok := option.Value.(interface {
 			OutputChecks(model any) (folder, network func() error)
 		})
 		if !ok || output != nil {
 			return
 		}
 		var folder func() error
-		if folder, network = value.OutputChecks(s.st.Model); folder == nil {
+		if folder, network = value.OutputChecks(f.st.Model); folder == nil {
 			return
 		}
 		output = func() error {
 			if err := folder(); err != nil {
-				return fmt.Errorf("--%s: %w", f.Name, err)
+				return fmt.Errorf("--%s: %w", option.Name, err)
 			}
 			return nil
 		}
@@ -125,13 +124,13 @@ func (s *Session) outputChecks() (output, network func() error) {
 	return output, network
 }
 
-// checkOutput runs check on rank 0, which is the rank that saves the model. It is collective.
-func (s *Session) checkOutput(check func() error) error {
+// runOutputCheck runs check on rank 0, which is the rank that saves the model. It is collective.
+func (f *preflight) runOutputCheck(check func() error) error {
 	var own error
-	if s.rank == 0 {
+	if f.rank == 0 {
 		own = check()
 	}
-	err := s.firstFailure(own)
+	err := f.firstFailure(own)
 	if errors.As(err, new(unsaved)) {
 		return BadInput(fmt.Errorf("training was not started, because its result could not be saved: %w", err))
 	}
@@ -141,26 +140,58 @@ func (s *Session) checkOutput(check func() error) error {
 // warnOfExport warns if the model cannot be exported, according to State.Notes or to the given export check
 // (network). If there is no such check, the program may never attempt an export. A custom operator, which ONNX
 // cannot represent, then causes only a note instead of a warning.
-func (s *Session) warnOfExport(network func() error) {
+func (f *preflight) warnOfExport(network func() error) {
 	const warning = "warning: this model can be trained, but exporting it may fail: %v"
-	if s.rank != 0 {
+	if f.rank != 0 {
 		return
 	}
-	if s.st.Notes != nil {
-		if why := s.st.Notes()[checkpoint.ExportFailureNote]; why != "" {
-			s.Log(warning, why)
+	if f.st.Notes != nil {
+		if why := f.st.Notes()[checkpoint.ExportFailureNote]; why != "" {
+			f.log(warning, why)
 			return
 		}
 	}
 	if network != nil {
 		if err := network(); err != nil {
-			s.Log(warning, err)
+			f.log(warning, err)
 		}
 		return
 	}
-	m, ok := s.st.Model.(interface{ CustomOperators() []string })
-	if ok && s.st.CheckOutput == nil && len(m.CustomOperators()) > 0 {
-		s.Log("note: this model can be trained but not exported, because ONNX has no form for %s",
+	m, ok := f.st.Model.(interface{ CustomOperators() []string })
+	if ok && f.st.CheckOutput == nil && len(m.CustomOperators()) > 0 {
+		f.log("note: this model can be trained but not exported, because ONNX has no form for %s",
 			strings.Join(m.CustomOperators(), ", "))
+	}
+}
+
+// checkRate reports an invalid initial learning rate, which would otherwise show only in later steps.
+func (f *preflight) checkRate(replicas int) error {
+	if f.st.step > 0 {
+		return nil
+	}
+	switch rate := f.st.Rate.at(0, float64(replicas)); {
+	case math.IsNaN(rate) || math.IsInf(rate, 0):
+		return BadInput(fmt.Errorf("the learning rate is %v: want a number above 0, such as 0.01", rate))
+	case rate < 0:
+		f.log("warning: the learning rate is %v: a negative rate increases the loss", rate)
+	}
+	return nil
+}
+
+// checkMatrices warns if an optimizer such as Muon has found no hidden matrix.
+func (f *preflight) checkMatrices() {
+	found := slices.ContainsFunc(f.st.store.Layout.Modules, func(m mesh.Module) bool { return m.HasMatrices() })
+	if !found && f.st.step == 0 && tensor.MatricesOf(f.st.Optimizer) != nil {
+		f.log("warning: Muon has found no hidden matrix in the model, so AdamW updates all parameters: set Muon.Hidden, or use optimizer.AdamW")
+	}
+}
+
+// warnOfUnusedGPU warns, once per call of Run, if --device cuda was given to a program that computes its steps in Go
+// without a Model. A Foreign state that is not Replicated belongs to a framework that uses the GPU itself.
+func (f *preflight) warnOfUnusedGPU() {
+	onCPU := f.st.Model == nil && (f.st.Foreign == nil || implements[Replicated](f.st.Foreign))
+	if onCPU && f.p.device.Kind == control.DeviceCUDA && !f.st.inherited {
+		f.log("warning: --device cuda has no effect, because this program computes its own steps on the CPU: " +
+			"only a worker.State with a Model runs on a GPU")
 	}
 }

@@ -78,7 +78,7 @@ func TestThreadsFollowRanksOnHost(t *testing.T) {
 	} {
 		runtime.GOMAXPROCS(5)
 		p := &process{cores: 8, threads: c.limits, share: c.limits.procs == 0}
-		s := &Session{st: &State{}, p: p, size: c.ranks, stepper: &stepper{late: c.ranks >= 8}}
+		s := &Session{st: &State{}, p: p, rankGroup: rankGroup{size: c.ranks}, stepper: &stepper{late: c.ranks >= 8}}
 		s.gen.Members = make([]rendezvous.Member, c.ranks)
 		p.useCores(c.ranks)
 		s.limitProcs(true)

@@ -54,15 +54,15 @@ func (st *State) counters() counters {
 // shareProgress broadcasts the step counters and the other replicated state (see progress) of the rank with number
 // from. The ranks listed in to return what they received, and all others return nil. It is collective among the
 // sender and the receivers.
-func (s *Session) shareProgress(from int, to []int) (p *progress, err error) {
-	if len(to) == 0 || s.rank != from && !slices.Contains(to, s.rank) {
+func (r *recovery) shareProgress(from int, to []int) (p *progress, err error) {
+	if len(to) == 0 || r.rank != from && !slices.Contains(to, r.rank) {
 		return nil, nil
 	}
-	err = shardstore.Among(s.comm, from, to, func(c *collective.Comm, root int) (err error) {
-		p, err = s.st.broadcastProgress(c, root)
+	err = shardstore.Among(r.comm, from, to, func(c *collective.Comm, root int) (err error) {
+		p, err = r.st.broadcastProgress(c, root)
 		return err
 	})
-	if err != nil || s.rank == from {
+	if err != nil || r.rank == from {
 		return nil, err
 	}
 	return p, nil

@@ -7,10 +7,20 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/input"
 	"github.com/gorun-ml/gorun/worker/internal/mesh"
 	"github.com/gorun-ml/gorun/worker/internal/segment"
-	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
-// recoverState gives each rank its part of the newest training state. It runs whenever the set of ranks changes:
+// A recovery redistributes the training state when the ranks change, and rolls it back if it is lost or not finite.
+type recovery struct {
+	*rankGroup
+	p        *process
+	st       *State
+	parallel *parallelism
+	saving   *checkpointer
+	loader   *loader
+	reporter *reporter
+}
+
+// synchronize gives each rank its part of the newest training state. It runs whenever the set of ranks changes:
 // when the job has just started, has lost a rank or was resized. Its stages are the same for every kind of
 // parallelism:
 //
@@ -24,66 +34,63 @@ import (
 // A step is applied only after all ranks have contributed to it, so the survivors of a failure differ by at most
 // one step. Recovery may itself be interrupted at any point. A rank's counters and shards change together, so each
 // rank is always at exactly one step. It is collective.
-func (s *Session) recoverState() error {
-	st := s.st
+func (r *recovery) synchronize() error {
+	st := r.st
 	if !st.ready && st.store != nil {
 		st.store.Keep(nil)
 	}
-	ranks, err := s.takeCensus()
+	ranks, err := r.takeCensus()
 	if err != nil {
 		return err
 	}
 	st.source, st.inherited, st.incomplete = ranks.leader, ranks.ready(), ""
 	if st.host != nil {
-		if err := s.joinHost(); err != nil {
+		if err := r.joinHost(); err != nil {
 			return err
 		}
 	}
-	received, err := s.catchUp(ranks)
+	received, err := r.catchUp(ranks)
 	if err == nil && st.store != nil {
-		err = s.joinMesh(ranks)
+		err = r.joinMesh(ranks)
 	}
 	if err != nil {
 		return err
 	}
-	moves, lost := s.planMoves(ranks)
-	if !ranks.ready() || len(lost) > 0 && !s.keepsWeights(ranks, lost) {
-		if err := s.restart(ranks, lost); err != nil {
+	moves, lost := r.planMoves(ranks)
+	if !ranks.ready() || len(lost) > 0 && !r.keepsWeights(ranks, lost) {
+		if err := r.restart(ranks, lost); err != nil {
 			return err
 		}
-		if ranks, err = s.takeCensus(); err != nil {
+		if ranks, err = r.takeCensus(); err != nil {
 			return err
 		}
-		if received, err = s.catchUp(ranks); err != nil {
+		if received, err = r.catchUp(ranks); err != nil {
 			return err
 		}
-		moves, _ = s.planMoves(ranks)
+		moves, _ = r.planMoves(ranks)
 	}
 	if st.store == nil { // the progress is the whole state
 		st.install(received)
 		st.torn = false
 		return nil
 	}
-	if err := s.transfer(ranks, moves, received); err != nil {
-		return err
-	}
-	return s.connectModel()
+	return r.transfer(ranks, moves, received)
 }
 
 // catchUp sends the step counters and other replicated state (see progress) of the newest step to the ranks that
 // are behind. A rank that still has that step's summed gradients applies them, and is then up to date. On any other
 // rank that is behind, catchUp returns the received state, which the caller installs once the rank's shards have
 // arrived. It is collective.
-func (s *Session) catchUp(ranks *census) (*progress, error) {
-	st := s.st
+func (r *recovery) catchUp(ranks *census) (*progress, error) {
+	st := r.st
 	if !ranks.ready() {
 		return nil, nil
 	}
-	current, factor := ranks.current(s.rank), st.record.factor()
+	current, factor := ranks.current(r.rank), st.record.factor()
 	if current { // ranks may have seen different generations without steps, so their positions can differ
 		st.position, st.after.stage = input.PositionFromWords(ranks.status[ranks.leader].Position[:]), ranks.stage()
 	}
-	p, err := s.shareProgress(ranks.leader, ranks.followers())
+	p, err := r.shareProgress(ranks.leader, ranks.followers())
 	if err != nil {
 		return nil, err
 	}
@@ -91,9 +98,9 @@ func (s *Session) catchUp(ranks *census) (*progress, error) {
 	case p == nil:
 	case current: // this rank has missed the results of the last validation
 		st.installValidation(p)
-		s.logValidation(factor)
+		r.reporter.logValidation(factor)
 		err = st.keepIfBest()
-	case ranks.rollsForward(s.rank):
+	case ranks.rollsForward(r.rank):
 		st.install(p)
 		err = errors.Join(st.updateShards(st.last), st.updateAverage(), st.keepIfBest())
 	case st.sharded() && st.ready: // its shards are outdated, and may not all be replaced
@@ -109,23 +116,23 @@ func (s *Session) catchUp(ranks *census) (*progress, error) {
 
 // planMoves decides which ranks should hold each shard of the training state. It returns the transfers that are
 // needed to get the shards there, and the shards that no rank has.
-func (s *Session) planMoves(ranks *census) (moves []mesh.Move, lost []mesh.Key) {
-	if s.st.store == nil {
+func (r *recovery) planMoves(ranks *census) (moves []mesh.Move, lost []mesh.Key) {
+	if r.st.store == nil {
 		return nil, nil
 	}
 	has := ranks.inventory()
-	s.parallel.assignment = mesh.Assign(s.parallel.mesh, s.st.store.Layout, has)
-	return mesh.Moves(has, s.parallel.assignment.Shards)
+	r.parallel.assignment = mesh.Assign(r.parallel.mesh, r.st.store.Layout, has)
+	return mesh.Moves(has, r.parallel.assignment.Shards)
 }
 
 // keepsWeights reports whether the lost shards hold only optimizer state, while some rank still has all weights. If
 // so, it marks the state as incomplete. Such a job can still save its model, and is rolled back to a checkpoint
 // only if it has more steps to train.
-func (s *Session) keepsWeights(ranks *census, lost []mesh.Key) bool {
-	if !s.st.sharded() || s.st.partitioned() || ranks.step() == 0 || lost[0].IsReplica() || ranks.cache() < 0 {
+func (r *recovery) keepsWeights(ranks *census, lost []mesh.Key) bool {
+	if !r.st.sharded() || r.st.partitioned() || ranks.step() == 0 || lost[0].IsReplica() || ranks.cache() < 0 {
 		return false
 	}
-	s.st.incomplete = s.st.describeShard(lost[0])
+	r.st.incomplete = r.st.describeShard(lost[0])
 	return true
 }
 
@@ -137,21 +144,21 @@ func (c *census) cache() int {
 
 // rollBackIncomplete is called if optimizer state was lost. Unless the job has already applied the given total
 // number of steps, it returns an error that makes all ranks restart from a checkpoint. It is collective.
-func (s *Session) rollBackIncomplete(steps int) error {
-	if s.st.step >= steps {
+func (r *recovery) rollBackIncomplete(steps int) error {
+	if r.st.step >= steps {
 		return nil
 	}
-	s.st.ready, s.st.torn = false, true // set before the barrier, so that it holds even if another rank fails
-	if err := s.comm.Barrier(); err != nil {
+	r.st.ready, r.st.torn = false, true // set before the barrier, so that it holds even if another rank fails
+	if err := r.comm.Barrier(); err != nil {
 		return err
 	}
-	return restartError{s.st.incomplete + " was lost with the ranks that held it: all ranks roll back to the latest checkpoint"}
+	return restartError{r.st.incomplete + " was lost with the ranks that held it: all ranks roll back to the latest checkpoint"}
 }
 
 // transfer sends shards of the training state between ranks, as listed in moves. It then installs the shards that
 // this rank has received, together with the step counters and other replicated state in received. It is collective.
-func (s *Session) transfer(ranks *census, moves []mesh.Move, received *progress) (err error) {
-	st := s.st
+func (r *recovery) transfer(ranks *census, moves []mesh.Move, received *progress) (err error) {
+	st := r.st
 	var shared *segment.Segment
 	if st.host != nil {
 		if shared, err = st.host.Transfer(ranks.leader, ranks.current); err != nil {
@@ -160,10 +167,10 @@ func (s *Session) transfer(ranks *census, moves []mesh.Move, received *progress)
 	}
 	// The sender may be lost in the middle. A rank with an older copy of the whole state keeps it until then. So does
 	// a rank with initial values, unless a second rank has the state: a second copy would dominate the recovery time.
-	backedUp := ranks.find(func(r int) bool { return r != ranks.leader && ranks.current(r) }) >= 0
+	backedUp := ranks.find(func(peer int) bool { return peer != ranks.leader && ranks.current(peer) }) >= 0
 	staged := !st.sharded() && (st.ready || !backedUp && !st.torn)
 	st.torn = st.torn || received != nil && !staged
-	delivery, err := st.store.Transfer(s.comm, moves, staged, s.progressed)
+	delivery, err := st.store.Transfer(r.comm, moves, staged, r.progressed)
 	if err != nil {
 		return errors.Join(err, shared.Close())
 	}
@@ -175,7 +182,7 @@ func (s *Session) transfer(ranks *census, moves []mesh.Move, received *progress)
 	delivery.Install()
 	st.install(received)
 	if st.sharded() {
-		if err := s.settle(ranks); err != nil {
+		if err := r.finishTransfer(ranks); err != nil {
 			return err
 		}
 	}
@@ -186,28 +193,25 @@ func (s *Session) transfer(ranks *census, moves []mesh.Move, received *progress)
 	return nil
 }
 
-// settle finishes redistributing a sharded state. It waits until all ranks have their shards, and drops the shards
-// that are no longer assigned to this rank. With a sharded optimizer, it then refreshes this rank's copy of the
-// weights that other ranks update. It is collective.
-func (s *Session) settle(ranks *census) error {
-	st, p := s.st, &s.parallel
-	if err := s.comm.Barrier(); err != nil {
+// finishTransfer finishes redistributing a sharded state. It waits until all ranks have their shards, and drops the
+// shards that are no longer assigned to this rank. With a sharded optimizer, it then refreshes this rank's copy of
+// the weights that other ranks update. It is collective.
+func (r *recovery) finishTransfer(ranks *census) error {
+	st, p := r.st, r.parallel
+	if err := r.comm.Barrier(); err != nil {
 		return err
 	}
-	st.store.Keep(p.assignment.Of(s.rank))
+	st.store.Keep(p.assignment.Of(r.rank))
 	st.store.Release()
 	from := func(param int) int { return p.assignment.Owners[p.Coordinate][param] }
 	if cache := ranks.cache(); st.incomplete != "" {
 		from = func(int) int { return cache }
 	}
 	if p.groups.Data.Size() > 2 || st.incomplete != "" { // two peers both hold all shards
-		if err := st.store.Broadcast(p.groups.Data, st.store.Module().With(mesh.ShardOptimizer), from, true, s.progressed); err != nil {
+		if err := st.store.Broadcast(p.groups.Data, st.store.Module().With(mesh.ShardOptimizer), from, true, r.progressed); err != nil {
 			return err
 		}
 	}
 	st.cached = !p.spare()
 	return nil
 }
-
-// progressed restarts the stall timer of a rank that waits for a long transfer.
-func (s *Session) progressed() { s.p.doing.Set(steptime.Waits) }

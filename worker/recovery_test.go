@@ -22,7 +22,7 @@ func sessionOf(t testing.TB, c *collective.Comm, st *State) *Session {
 	if err := st.prepare(); err != nil {
 		t.Fatal(err)
 	}
-	return &Session{p: &process{}, ctx: t.Context(), comm: c, rank: c.Rank(), size: c.Size(), st: st}
+	return newSession(&process{}, st, rankGroup{ctx: t.Context(), comm: c, rank: c.Rank(), size: c.Size()}, nil, topology.Links{})
 }
 
 // trained returns a session whose parameters, moments and State.Extra are filled with value.
@@ -132,9 +132,9 @@ func TestInterruptedTransferKeepsTheOldState(t *testing.T) {
 				c := collective.New(m, topology.World{Hosts: []int{0, 0}}, rank, collective.Options{})
 				if rank == 0 {
 					newer := trained(t, c, 9, true, 9)
-					census, err := newer.takeCensus()
+					census, err := newer.recovery.takeCensus()
 					if err == nil {
-						_, err = newer.catchUp(census)
+						_, err = newer.recovery.catchUp(census)
 					}
 					if err = errors.Join(err, c.Broadcast(newer.st.all[0].Data, 0)); err != nil {
 						return err

@@ -1,27 +1,32 @@
 package worker
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"math"
 	"os"
-	"runtime"
 	"strings"
 	"time"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
+// A reporter sends step reports and metrics to the launcher, and writes flight records.
+type reporter struct {
+	*rankGroup
+	p    *process
+	st   *State
+	held control.Report // the last step's report, until it is sent
+}
+
 // logProfile logs the operator timings of rank 0.
-func (s *Session) logProfile() {
-	m, ok := s.st.Model.(Profiler)
+func (r *reporter) logProfile() {
+	m, ok := r.st.Model.(Profiler)
 	if !ok {
 		return
 	}
@@ -34,30 +39,30 @@ func (s *Session) logProfile() {
 		operators[i] = steptime.OperatorTime(x)
 	}
 	for line := range strings.Lines(steptime.ProfileTable(operators, runs)) {
-		s.Log("%s", strings.TrimRight(line, "\n"))
+		r.log("%s", strings.TrimRight(line, "\n"))
 	}
 }
 
 // histograms returns histograms of the parameters on rank 0, if they are due after the step just applied.
-func (s *Session) histograms() *control.Histograms {
-	pace := &s.p.histograms
-	if s.rank != 0 || pace.Every == 0 || s.st.Model == nil && s.st.Foreign == nil {
+func (r *reporter) histograms() *control.Histograms {
+	pace := &r.p.histograms
+	if r.rank != 0 || pace.Every == 0 || r.st.Model == nil && r.st.Foreign == nil {
 		return nil
 	}
-	replicated, ok := s.st.Foreign.(Replicated)
-	if s.st.Foreign != nil && !ok {
+	replicated, ok := r.st.Foreign.(Replicated)
+	if r.st.Foreign != nil && !ok {
 		pace.Every = 0
-		s.Log("warning: --histograms has no effect, because this program keeps its parameters in another framework")
+		r.log("warning: --histograms has no effect, because this program keeps its parameters in another framework")
 		return nil
 	}
-	if s.st.ShardParameters {
+	if r.st.ShardParameters {
 		pace.Every = 0
-		s.Log("warning: --histograms has no effect, because with ShardParameters no rank has all parameters")
+		r.log("warning: --histograms has no effect, because with ShardParameters no rank has all parameters")
 		return nil
 	}
-	due, warn := pace.Due(s.st.step, time.Now())
+	due, warn := pace.Due(r.st.step, time.Now())
 	if warn {
-		s.Log("warning: --histograms %d: from step %d on histograms are limited to one per second: use a larger interval", pace.Every, s.st.step)
+		r.log("warning: --histograms %d: from step %d on histograms are limited to one per second: use a larger interval", pace.Every, r.st.step)
 	}
 	if !due {
 		return nil
@@ -66,42 +71,15 @@ func (s *Session) histograms() *control.Histograms {
 	if replicated != nil {
 		params = replicated.Params()
 	} else {
-		params = s.st.Model.Params()
+		params = r.st.Model.Params()
 	}
-	all := steptime.Histograms(internalTensors(params), func(t tensor.Tensor) { s.st.placement.DownloadRange(t, 0, len(t.Data.Bytes)) })
+	all := steptime.Histograms(internalTensors(params), func(t tensor.Tensor) { r.st.placement.DownloadRange(t, 0, len(t.Data.Bytes)) })
 	return &all
 }
 
 // Benchmark reports whether the job was started by gorun bench scaling. In such a job, Save and the packages export
 // and pretrained write nothing. A program that writes results in another way should skip that too.
 func (s *Session) Benchmark() bool { return s.p.guards.Benchmark }
-
-// setup describes this rank's host, CPUs and network for a benchmark report. It is called after the last step.
-func (s *Session) setup() *control.Setup {
-	setup := &control.Setup{
-		Host: s.p.self.Host, Cores: s.p.cores, Machine: machineID(), MachineCores: runtime.NumCPU(),
-		Algorithm: cmp.Or(s.p.network.Algorithm, control.AlgorithmAuto), Bytes: s.reducedBytes(),
-	}
-	if len(s.comm.World().ByHost()) > 1 {
-		setup.LatencySeconds, setup.GBps = s.links.Remote.Latency.Seconds(), cmp.Or(s.links.NICGBps, s.links.Remote.GBps)
-	}
-	return setup
-}
-
-// reducedBytes returns the number of bytes that a step all-reduces. With a model, this is the size of its
-// gradients. Without one, it is the total of the last step's all-reduces that are still in the communicator's log
-// of recent operations (Comm.Flight), plus Outcome.ReducedBytes.
-func (s *Session) reducedBytes() (bytes int64) {
-	if s.st.Model != nil {
-		return int64(bucketBytes(s.st))
-	}
-	for _, op := range s.comm.Flight() {
-		if op.Step == s.st.step && op.Operation == topology.AllReduce.String() {
-			bytes += op.Bytes
-		}
-	}
-	return bytes + s.reducedElsewhere
-}
 
 // machineID returns a digest of the kernel's boot ID and this process's CPU affinity, or "" if the system does not
 // provide them.
@@ -138,7 +116,7 @@ type values struct {
 // warning.
 func (s *Session) Report(name string, value float64) {
 	if s.rank == 0 && !s.at.Past {
-		s.note(name, value)
+		s.reporter.addMetric(name, value)
 	}
 }
 
@@ -152,10 +130,10 @@ func checkValueName(name string) error {
 	return nil
 }
 
-// note stores the value of a custom metric for the next report to the launcher. An invalid name or value is left
+// addMetric stores the value of a custom metric for the next report to the launcher. An invalid name or value is left
 // out, with a warning.
-func (s *Session) note(name string, value float64) {
-	v := &s.st.reported
+func (r *reporter) addMetric(name string, value float64) {
+	v := &r.st.reported
 	if v.latest == nil {
 		v.latest, v.fresh, v.warned = map[string]float64{}, map[string]bool{}, map[string]bool{}
 	}
@@ -168,17 +146,17 @@ func (s *Session) note(name string, value float64) {
 	switch {
 	case !known && len(v.latest) == mostValues:
 		if first("number") {
-			s.Log("warning: %.80q and further metrics are left out: a job reports %d names at most", name, mostValues)
+			r.log("warning: %.80q and further metrics are left out: a job reports %d names at most", name, mostValues)
 		}
 		return
 	case !known && checkValueName(name) != nil:
 		if first("name") {
-			s.Log("warning: %v", checkValueName(name))
+			r.log("warning: %v", checkValueName(name))
 		}
 		return
 	case math.IsNaN(value) || math.IsInf(value, 0):
 		if first("value") {
-			s.Log("warning: %.80q is %v after step %d: values that are not finite are left out", name, value, s.st.step)
+			r.log("warning: %.80q is %v after step %d: values that are not finite are left out", name, value, r.st.step)
 		}
 		if v.odd == nil {
 			v.odd = control.Values{}
@@ -187,7 +165,7 @@ func (s *Session) note(name string, value float64) {
 		return
 	}
 	if v.fresh[name] && first("twice") {
-		s.Log("warning: %q is reported twice after step %d: the last value counts; give each metric a name of its own", name, s.st.step)
+		r.log("warning: %q is reported twice after step %d: the last value counts; give each metric a name of its own", name, r.st.step)
 	}
 	if v.step == nil {
 		v.step = control.Values{}
@@ -195,40 +173,40 @@ func (s *Session) note(name string, value float64) {
 	v.latest[name], v.step[name], v.fresh[name] = value, value, true
 }
 
-// hold completes the last step's report. Rank 0 delays it until the next step begins, because the program may
+// queue completes the last step's report. Rank 0 delays it until the next step begins, because the program may
 // add metrics to it. Other ranks send it immediately.
-func (s *Session) hold(r control.Report, timings *steptime.Timer) {
-	r.Member, r.Rank, r.Generation, r.Size = s.p.self.ID, s.rank, s.gen.ID, s.size
-	r.Step, r.T = s.st.step, float64(time.Now().UnixMicro())/1e6
-	if r.NoLoss || math.IsNaN(r.Loss) || math.IsInf(r.Loss, 0) {
-		r.NotFinite, r.Loss = true, 0
+func (r *reporter) queue(report control.Report, timings *steptime.Timer) {
+	report.Member, report.Rank, report.Generation, report.Size = r.p.self.ID, r.rank, r.gen.ID, r.size
+	report.Step, report.T = r.st.step, float64(time.Now().UnixMicro())/1e6
+	if report.NoLoss || math.IsNaN(report.Loss) || math.IsInf(report.Loss, 0) {
+		report.NotFinite, report.Loss = true, 0
 	}
-	r.Histograms = s.histograms()
-	timings.Close(&r)
-	s.p.phases.renumber(&r)
-	s.held = r
-	if s.rank != 0 {
-		s.release()
+	report.Histograms = r.histograms()
+	timings.Close(&report)
+	r.p.phases.renumber(&report)
+	r.held = report
+	if r.rank != 0 {
+		r.flush()
 	}
 }
 
-// release sends the step report that Session.hold has delayed, if any, to the launcher. It first adds the custom
+// flush sends the step report that reporter.queue has delayed, if any, to the launcher. It first adds the custom
 // metrics that the program has reported in the meantime.
-func (s *Session) release() {
-	clear(s.st.reported.fresh)
-	if s.held.Size == 0 {
+func (r *reporter) flush() {
+	clear(r.st.reported.fresh)
+	if r.held.Size == 0 {
 		return
 	}
-	if len(s.st.reported.step) > 0 {
-		s.held.Values, s.st.reported.step = new(s.st.reported.step), nil
+	if len(r.st.reported.step) > 0 {
+		r.held.Values, r.st.reported.step = new(r.st.reported.step), nil
 	}
-	if len(s.st.reported.odd) > 0 {
-		s.held.LeftOut, s.st.reported.odd = new(s.st.reported.odd), nil
+	if len(r.st.reported.odd) > 0 {
+		r.held.LeftOut, r.st.reported.odd = new(r.st.reported.odd), nil
 	}
-	s.p.job.Report(s.held) // best effort
-	s.held = control.Report{}
-	if c, ok := s.p.job.(*control.Client); ok {
-		c.AwaitLease(s.ctx, s.gen.ID)
+	r.p.job.Report(r.held) // best effort
+	r.held = control.Report{}
+	if c, ok := r.p.job.(*control.Client); ok {
+		c.AwaitLease(r.ctx, r.gen.ID)
 	}
 }
 

@@ -29,27 +29,27 @@ func (e lostRole) Unwrap() error { return checkpoint.ErrNone }
 // restart initializes the state from a checkpoint, or else from the initial values of one rank. It is called if no
 // rank has any state, or if the given shards were lost. Afterwards each shard is on at least one rank. It is
 // collective.
-func (s *Session) restart(ranks *census, lost []mesh.Key) error {
-	st := s.st
+func (r *recovery) restart(ranks *census, lost []mesh.Key) error {
+	st := r.st
 	st.inherited = false
-	if s.gen.Emergency {
+	if r.gen.Emergency {
 		return errEmergencyOver // there is nothing to save
 	}
 	if ranks.ready() && ranks.step() > 0 {
-		if st.coordinates() > 1 && s.p.saves.Dir == "" {
+		if st.coordinates() > 1 && r.p.saves.Dir == "" {
 			return lostRole{
 				fmt.Sprintf("%s was lost after step %d with all ranks that held it", st.describeShard(lost[0]), ranks.step()),
 				"start with --checkpoint DIR, with ranks for a second replica, or with State.SecondCopy",
 			}
 		}
-		s.Log("warning: %s was lost with all ranks that held it: all ranks roll back from step %d to the latest checkpoint, "+
+		r.log("warning: %s was lost with all ranks that held it: all ranks roll back from step %d to the latest checkpoint, "+
 			"or to the beginning if there is none", st.describeShard(lost[0]), ranks.step())
 	}
-	st.source = max(ranks.find(func(r int) bool { return !ranks.status[r].Spent }), 0)
+	st.source = max(ranks.find(func(peer int) bool { return !ranks.status[peer].Spent }), 0)
 	if st.sharded() {
-		return s.restartSharded(ranks)
+		return r.restartSharded(ranks)
 	}
-	if s.rank != st.source {
+	if r.rank != st.source {
 		return nil
 	}
 	if st.host != nil {
@@ -57,7 +57,7 @@ func (s *Session) restart(ranks *census, lost []mesh.Key) error {
 			return err
 		}
 	}
-	if err := s.first(); err != nil {
+	if err := r.loader.load(); err != nil {
 		return err
 	}
 	if st.torn {
@@ -73,11 +73,11 @@ func (s *Session) restart(ranks *census, lost []mesh.Key) error {
 // rollBackLost returns the error that makes all ranks resume from the latest checkpoint, after a Foreign state has
 // lost a rank's private part. If there is no checkpoint, the error ends the job, because the survivors no longer
 // have their initial values. It is collective.
-func (s *Session) rollBackLost(what control.StateLost) error {
-	if s.p.saves.Dir == "" {
+func (r *recovery) rollBackLost(what control.StateLost) error {
+	if r.p.saves.Dir == "" {
 		return lostRole{string(what), "start with --checkpoint DIR"}
 	}
-	to, err := s.dropState()
+	to, err := r.dropState()
 	switch {
 	case err != nil:
 		return err
@@ -92,12 +92,12 @@ func (s *Session) rollBackLost(what control.StateLost) error {
 // restartSharded initializes a sharded training state from a checkpoint or from the initial values. No rank needs
 // memory for the whole state: each creates only its own shards of the model and the optimizer, and the embedding
 // table rows that it owns.
-func (s *Session) restartSharded(ranks *census) error {
-	st, p := s.st, &s.parallel
+func (r *recovery) restartSharded(ranks *census) error {
+	st, p := r.st, r.parallel
 	trained := st.ready
-	st.ready, st.torn, st.cached = false, ranks.status[s.rank].Spent, false
+	st.ready, st.torn, st.cached = false, ranks.status[r.rank].Spent, false
 	st.store.Keep(nil)
-	if err := s.comm.Barrier(); err != nil { // no rank goes back to an older state while another has the current one
+	if err := r.comm.Barrier(); err != nil { // no rank goes back to an older state while another has the current one
 		return err
 	}
 	if st.coordinates() > 1 { // Take restores the initial values, so any rank can be the source
@@ -107,23 +107,23 @@ func (s *Session) restartSharded(ranks *census) error {
 		}
 	}
 	for _, shard := range p.assignment.Shards {
-		if shard.IsRows() && shard.Holders[0] == s.rank || shard.Coordinate == p.Coordinate && slices.Contains(shard.Holders, s.rank) {
+		if shard.IsRows() && shard.Holders[0] == r.rank || shard.Coordinate == p.Coordinate && slices.Contains(shard.Holders, r.rank) {
 			if err := st.store.Create(shard.Key); err != nil {
 				return err
 			}
 		}
 	}
-	resumed, err := s.resumeSharded()
+	resumed, err := r.loader.loadSharded()
 	from := 0
 	if err == nil && !resumed {
-		from, err = st.source, s.initializeShards()
+		from, err = st.source, r.initializeShards()
 	}
 	if err != nil {
 		return err
 	}
-	received, err := s.shareProgress(from, slices.Delete(allRanks(s.size), from, from+1))
+	received, err := r.shareProgress(from, slices.Delete(allRanks(r.size), from, from+1))
 	st.install(received)
-	st.ready, st.after.led = err == nil, s.rank == from
+	st.ready, st.after.led = err == nil, r.rank == from
 	return err
 }
 
@@ -148,13 +148,13 @@ func (st *State) reset(trained bool) error {
 
 // initializeShards fills this rank's newly created shards with initial values, when there is no checkpoint to load.
 // The values are broadcast from one data-parallel replica, so that all replicas start out equal. It is collective.
-func (s *Session) initializeShards() error {
-	st, p := s.st, &s.parallel
+func (r *recovery) initializeShards() error {
+	st, p := r.st, r.parallel
 	source := p.mesh.Positions[st.source].Replica
 	if st.coordinates() > 1 {
 		source = 0
 	}
-	if st.torn && s.rank == st.source {
+	if st.torn && r.rank == st.source {
 		return errTorn
 	}
 	st.torn = st.torn || p.Replica != source
@@ -173,5 +173,5 @@ func (s *Session) initializeShards() error {
 	}
 	module := st.store.Module()
 	params := slices.Concat(module.With(mesh.ShardOptimizer), module.With(mesh.ShardParameters))
-	return st.store.Broadcast(p.groups.Data, params, func(int) int { return source }, false, s.progressed)
+	return st.store.Broadcast(p.groups.Data, params, func(int) int { return source }, false, r.progressed)
 }

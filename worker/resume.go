@@ -17,10 +17,19 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 )
 
-// first initializes the training state when no rank has any. A resumed job loads the latest valid checkpoint. A job
+// A loader finds and reads the checkpoint that a job continues from.
+type loader struct {
+	*rankGroup
+	p         *process
+	st        *State
+	saving    *checkpointer
+	reportRun func(checkpoint.Meta) // logs that the job continues the run of another job
+}
+
+// load initializes the training state when no rank has any. A resumed job loads the latest valid checkpoint. A job
 // that lost all ranks loads its own latest checkpoint. Otherwise the model keeps its initial values.
-func (s *Session) first() error {
-	return s.firstBy(func(ctx context.Context, run string) (checkpoint.Found, error) { return s.p.archive.Latest(ctx, run) }, s.st.restore)
+func (l *loader) load() error {
+	return l.loadWith(func(ctx context.Context, run string) (checkpoint.Found, error) { return l.p.archive.Latest(ctx, run) }, l.st.restore)
 }
 
 // restore loads the tensors of a checkpoint into a state that is not sharded.
@@ -60,27 +69,27 @@ func (e otherOptimizer) Error() string {
 // Is makes errors.Is(err, checkpoint.ErrMismatch) true.
 func (otherOptimizer) Is(target error) bool { return target == checkpoint.ErrMismatch }
 
-// resumeSharded loads the checkpoint to continue from, if any, into a sharded training state. It chooses the
-// checkpoint as Session.first does. Each rank keeps only its own shards, and rank 0 also loads the step counters.
+// loadSharded loads the checkpoint to continue from, if any, into a sharded training state. It chooses the
+// checkpoint as loader.load does. Each rank keeps only its own shards, and rank 0 also loads the step counters.
 // It reports whether there was a checkpoint, and is collective.
-func (s *Session) resumeSharded() (resumed bool, err error) {
-	st := s.st
-	if s.p.saves.Dir == "" {
-		if s.rank == 0 {
-			err = s.first() // reads nothing, but begins a later phase
+func (l *loader) loadSharded() (resumed bool, err error) {
+	st := l.st
+	if l.p.saves.Dir == "" {
+		if l.rank == 0 {
+			err = l.load() // reads nothing, but begins a later phase
 		}
 		return false, err
 	}
-	catalog, err := s.newCatalog()
+	catalog, err := l.saving.newCatalog()
 	if err != nil {
 		return false, err
 	}
 	overwritten := false
 	resumed, err = catalog.Load(func(want []checkpoint.Tensor, send func(checkpoint.Piece) error) (found bool, err error) {
 		read := func(ctx context.Context, run string) (checkpoint.Found, error) {
-			return s.p.archive.Stream(ctx, run, send)
+			return l.p.archive.Stream(ctx, run, send)
 		}
-		err = s.firstBy(read, func(got []checkpoint.Tensor) error {
+		err = l.loadWith(read, func(got []checkpoint.Tensor) error {
 			found = true
 			want := st.withoutAbsentNodes(want, got)
 			return st.blameOptimizer(checkpoint.Check(want, got), want, got)
@@ -95,39 +104,39 @@ func (s *Session) resumeSharded() (resumed bool, err error) {
 		st.store.CopyCounters()
 		return resumed, err
 	}
-	st.lineage, err = broadcastText(s.comm, st.lineage, 0)
+	st.lineage, err = broadcastText(l.comm, st.lineage, 0)
 	return false, err
 }
 
-// firstBy initializes the training state like Session.first, but with custom functions to read a checkpoint and to
+// loadWith initializes the training state like loader.load, but with custom functions to read a checkpoint and to
 // load its tensors.
-func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) error {
-	c := s.p.saves
-	if h := &s.p.phases; h.at > 0 && !h.Saved {
-		return s.beginPhase()
+func (l *loader) loadWith(read latest, restore func([]checkpoint.Tensor) error) error {
+	c := l.p.saves
+	if h := &l.p.phases; h.at > 0 && !h.Saved {
+		return l.beginPhase()
 	}
 	if c.Dir == "" {
 		return nil
 	}
-	if err := s.p.openArchive(); err != nil {
+	if err := l.p.openArchive(); err != nil {
 		return err
 	}
-	s.st.lineage = s.p.mark
+	l.st.lineage = l.p.mark
 	if c.ArrayTask == "" { // other tasks may be writing their first checkpoints, on hosts whose locks are not visible
-		s.p.archive.Sweep(s.ctx) // no rank of this job is writing yet, but other jobs may be
+		l.p.archive.Sweep(l.ctx) // no rank of this job is writing yet, but other jobs may be
 	}
-	if !c.Resume && s.gen.ID == 1 {
+	if !c.Resume && l.gen.ID == 1 {
 		return nil
 	}
-	found, err := s.p.newest(s.ctx, s.gen.ID == 1, read)
+	found, err := l.p.newest(l.ctx, l.gen.ID == 1, read)
 	for _, why := range found.Skipped {
-		s.Log("warning: skipped a checkpoint: %v", why)
+		l.log("warning: skipped a checkpoint: %v", why)
 	}
-	if errors.Is(err, checkpoint.ErrNone) && s.p.phases.at == 0 {
-		if other, ok := errors.AsType[onlyOtherRuns](err); ok && s.gen.ID == 1 {
-			s.Log("warning: starting from the beginning, because %v", other)
-		} else if s.gen.ID == 1 { // log it, so that the user notices a mistyped directory
-			s.Log("no checkpoint in %s yet: starting from the beginning", c.Dir)
+	if errors.Is(err, checkpoint.ErrNone) && l.p.phases.at == 0 {
+		if other, ok := errors.AsType[onlyOtherRuns](err); ok && l.gen.ID == 1 {
+			l.log("warning: starting from the beginning, because %v", other)
+		} else if l.gen.ID == 1 { // log it, so that the user notices a mistyped directory
+			l.log("no checkpoint in %s yet: starting from the beginning", c.Dir)
 		}
 		return nil
 	}
@@ -135,61 +144,61 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 		return err
 	}
 	meta, tensors, path := found.Meta, found.Tensors, found.Path
-	if err := s.findPhase(meta); err != nil {
+	if err := l.findPhase(meta); err != nil {
 		return err
 	}
-	meta.Epoch -= s.p.phases.epochs()
-	if err := s.st.checkBase(meta); err != nil {
+	meta.Epoch -= l.p.phases.epochs()
+	if err := l.st.checkBase(meta); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	if s.st.kept, tensors, err = keptIn(meta, tensors); err != nil {
+	if l.st.kept, tensors, err = keptIn(meta, tensors); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	if err := restore(tensors); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	s.st.step, s.st.torn = meta.Step-s.p.phases.steps(), false
-	if err := s.st.restoreAftermath(meta); err != nil {
+	l.st.step, l.st.torn = meta.Step-l.p.phases.steps(), false
+	if err := l.st.restoreAftermath(meta); err != nil {
 		return fmt.Errorf("%s: reading the loop progress: %w", path, err)
 	}
-	if err := s.st.restoreData(meta.Extra); err != nil {
+	if err := l.st.restoreData(meta.Extra); err != nil {
 		return fmt.Errorf("%s: the digests of its data: %w", path, err)
 	}
-	if meta.Step > 0 && s.st.Model != nil {
+	if meta.Step > 0 && l.st.Model != nil {
 		b := Sampler{Seed: meta.Seed}
 		b.Samples, _ = strconv.Atoi(meta.Extra["samples"])
 		b.Batch, _ = strconv.Atoi(meta.Extra["batch"])
 		b.ScaleBatch = meta.Extra["scale_batch"] == "true"
-		s.st.batches = &b
-		s.st.world, _ = strconv.Atoi(meta.Extra["world"])
-		if s.st.position, err = input.StoredPosition(meta, s.st.world); err != nil {
+		l.st.batches = &b
+		l.st.world, _ = strconv.Atoi(meta.Extra["world"])
+		if l.st.position, err = input.StoredPosition(meta, l.st.world); err != nil {
 			return fmt.Errorf("%s: reading the position in the epoch: %w", path, err)
 		}
-		s.st.batchesOf = s.st.position.Series.Number
+		l.st.batchesOf = l.st.position.Series.Number
 	}
-	if s.st.Wire == kernels.Float16 {
-		if s.st.scaling, err = gradsync.StoredScale(meta); err != nil {
+	if l.st.Wire == kernels.Float16 {
+		if l.st.scaling, err = gradsync.StoredScale(meta); err != nil {
 			return fmt.Errorf("%s: reading the gradient scale: %w", path, err)
 		}
 	}
-	s.st.lineage = cmp.Or(meta.Lineage, meta.Run)
-	among, run := "", s.p.shared(s.st.lineage)
+	l.st.lineage = cmp.Or(meta.Lineage, meta.Run)
+	among, run := "", l.p.shared(l.st.lineage)
 	if run != "" {
 		among = ", of run " + run + "; there are others, which gorun checkpoints lists"
 	}
-	s.Log("resumed from %s: %d steps done%s", path, meta.Step, among)
-	if s.p.phases.at > 0 || s.st.position.Series.Number > 0 {
-		s.Log("earlier phases and loops have finished: they are not trained again, even if their settings have changed")
+	l.log("resumed from %s: %d steps done%s", path, meta.Step, among)
+	if l.p.phases.at > 0 || l.st.position.Series.Number > 0 {
+		l.log("earlier phases and loops have finished: they are not trained again, even if their settings have changed")
 	}
-	contested := s.p.archive.Resume(s.ctx, found, s.p.mark)
-	if meta.Run != s.p.mark {
-		s.reportRun(meta)
-		if contested && s.gen.ID == 1 {
-			s.Log("warning: another job is still running from this checkpoint: both continue, and each keeps its own checkpoints")
+	contested := l.p.archive.Resume(l.ctx, found, l.p.mark)
+	if meta.Run != l.p.mark {
+		l.reportRun(meta)
+		if contested && l.gen.ID == 1 {
+			l.log("warning: another job is still running from this checkpoint: both continue, and each keeps its own checkpoints")
 		}
 	}
 	// Best effort: a lost message only drops a hint from the verdict.
-	s.p.job.Saved(s.ctx, control.Saved{Generation: s.gen.ID, Step: meta.Step, Path: path, Resumed: true, Run: s.st.lineage})
+	l.p.job.Saved(l.ctx, control.Saved{Generation: l.gen.ID, Step: meta.Step, Path: path, Resumed: true, Run: l.st.lineage})
 	return nil
 }
 

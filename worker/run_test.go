@@ -209,7 +209,7 @@ func TestBrokenConnectionsAreMadeAnew(t *testing.T) {
 		return r.Run(st, func(_ context.Context, s *Session) error {
 			for step := range s.Steps(p) {
 				if step.Number == 30 && s.Generation() == 1 && s.Rank() == 1 {
-					s.mesh.Close(fmt.Errorf("%w: a cable was pulled", transport.ErrLost))
+					s.net.mesh.Close(fmt.Errorf("%w: a cable was pulled", transport.ErrLost))
 				}
 				if _, err := l.train(s, step, data.row); err != nil {
 					return err

@@ -183,10 +183,10 @@ func stepOf(s input.Share) Step {
 	return Step{Number: s.Number, Epoch: s.Epoch, Samples: s.Samples, Weight: s.Weight}
 }
 
-// row validates the Row functions that were passed to Train, and returns the one that reads samples. It returns nil
-// if the samples are prefetched from the sampler's Data instead.
-func (s *Session) row(read []Row) (Row, error) {
-	switch fed := s.stepper.ahead != nil; {
+// chooseReader validates the Row functions that were passed to Train, and returns the one that reads samples. It
+// returns nil if the samples are prefetched from the sampler's Data instead.
+func (x *stepper) chooseReader(read []Row) (Row, error) {
+	switch fed := x.ahead != nil; {
 	case fed && len(read) > 0:
 		return nil, errors.New("Train was given a Row function, but the sampler has Data: use only one of them")
 	case !fed && (len(read) != 1 || read[0] == nil):

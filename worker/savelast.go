@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/internal/protocol"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
@@ -24,90 +23,91 @@ func (s *Session) saveLoop() {
 	if s.err != nil || s.p.saves.Dir == "" || s.at.Past || s.st.step == 0 || s.st.incomplete != "" {
 		return
 	}
-	if err := s.saveLast(); err != nil && !errors.As(err, new(unsaved)) {
+	if err := s.saving.saveLast(); err != nil && !errors.As(err, new(unsaved)) {
 		s.fail(err)
 	}
 }
 
-// saveEnd saves the program's final state, if the program has trained. It is collective.
-func (s *Session) saveEnd() error {
+// saveEnd saves the program's final state, if the program has trained. looped is true if it had a loop over Steps.
+// It is collective.
+func (c *checkpointer) saveEnd(looped bool) error {
 	switch {
-	case s.p.saves.Dir == "" || s.st.step == 0 && s.p.phases.at > 0:
-	case s.shares != nil && s.st.incomplete == "":
-		if len(s.st.Extra) > 0 {
-			s.p.saved.Store(nil) // the program may have changed Extra since its last loop
+	case c.p.saves.Dir == "" || c.st.step == 0 && c.p.phases.at > 0:
+	case looped && c.st.incomplete == "":
+		if len(c.st.Extra) > 0 {
+			c.p.saved.Store(nil) // the program may have changed Extra since its last loop
 		}
-		return s.saveLast()
-	case s.st.Model == nil && s.st.Foreign == nil && s.st.step > 0:
-		if err := s.beginSaving(); err != nil {
+		return c.saveLast()
+	case c.st.Model == nil && c.st.Foreign == nil && c.st.step > 0:
+		if err := c.begin(); err != nil {
 			return err
 		}
-		return s.saveLast()
+		return c.saveLast()
 	}
 	return nil
 }
 
 // saveLast writes a required checkpoint at the end of training. The state does not change meanwhile, so it is
 // written without a copy. It is collective.
-func (s *Session) saveLast() error {
-	e := &s.p.emergency
+func (c *checkpointer) saveLast() error {
+	e := &c.p.emergency
 	e.writing.Store(true)
 	defer e.writing.Store(false)
-	defer s.showProgress()()
-	err := s.writeLast()
+	defer c.showProgress()()
+	err := c.writeLast()
 	if failed, ok := errors.AsType[unsaved](err); ok {
-		deleted, lost := s.broadcastBool(failed.rank, errors.Is(err, fs.ErrNotExist))
+		deleted, lost := c.broadcastBool(failed.rank, errors.Is(err, fs.ErrNotExist))
 		if lost != nil {
 			return lost
 		}
 		if deleted { // the directory may have been deleted during the write
-			err = s.writeLast()
+			err = c.writeLast()
 		}
 	}
 	switch {
 	case errors.As(err, new(unsaved)):
-		path, lost := s.saveFallback()
+		path, lost := c.saveFallback()
 		if lost != nil {
 			return lost
 		}
-		if s.rank == 0 && e.covered.Load() != int64(s.jobStep()) { // report each step only once
-			s.p.notSaved(s.saving.meta, err, false, path)
+		if c.rank == 0 && e.covered.Load() != int64(c.p.jobStep(c.st)) { // report each step only once
+			c.p.notSaved(c.meta, err, false, path)
 		}
 	case err != nil:
 		return err
-	case s.rank == 0 && e.fellBack:
+	case c.rank == 0 && e.fellBack:
 		_ = os.RemoveAll(e.fallback) // the checkpoint directory has a newer checkpoint; on error the fallback copy remains
 	}
-	e.covered.Store(int64(s.jobStep()))
+	e.covered.Store(int64(c.p.jobStep(c.st)))
 	return err
 }
 
 // saveFallback writes the checkpoint that has just failed to the fallback directory. On rank 0 it returns the
 // checkpoint's path, or "" if that failed too. It is collective.
-func (s *Session) saveFallback() (path string, lost error) {
-	e := &s.p.emergency
+func (c *checkpointer) saveFallback() (path string, lost error) {
+	e := &c.p.emergency
 	if e.fallback == "" {
 		return "", nil
 	}
-	archive, err := s.p.open(e.fallback)
+	archive, err := c.p.open(e.fallback)
 	if err != nil {
 		return "", err
 	}
-	saver := checkpoint.NewSaver(archive, checkpoint.Retention{Keep: 1, Run: s.st.lineage})
-	defer func() { _ = saver.Close(s.ctx) }() // nothing is in progress
-	s.p.doing.Set(steptime.Saves)
-	all, failed, lost := s.exchange(saver.SaveNow(s.ctx, s.try(), s.saving.shard))
+	saver := checkpoint.NewSaver(archive, checkpoint.Retention{Keep: 1, Run: c.st.lineage})
+	defer func() { _ = saver.Close(c.ctx) }() // nothing is in progress
+	c.doing.Set(steptime.Saves)
+	all, failed, lost := c.exchangeSums(saver.SaveNow(c.ctx, c.attempt(), c.shard))
 	if lost != nil {
 		return "", lost
 	}
-	if failed < 0 && s.rank == 0 {
-		s.p.doing.Set(steptime.Saves)
-		if path, err = archive.Publish(s.ctx, s.saving.meta, all, s.p.current(s.gen.ID)); err == nil {
+	if failed < 0 && c.rank == 0 {
+		c.doing.Set(steptime.Saves)
+		if path, err = archive.Publish(c.ctx, c.meta, all, c.p.current(c.gen.ID)); err == nil {
 			e.fellBack = true
-			_ = saver.Retain(s.ctx, s.try()) // at worst an older copy stays
+			_ = saver.Retain(c.ctx, c.attempt()) // at worst an older copy stays
 		}
 	}
-	_, lost = s.broadcastBool(0, true) // keeps all ranks from exiting before the checkpoint is published
+	_, lost = c.broadcastBool(0, true) // keeps all ranks from exiting before the checkpoint is published
 	return path, lost
 }
 
@@ -117,12 +117,12 @@ const progressEvery = 10 * time.Second
 
 // showProgress periodically reports to the launcher and the user if this rank has written more of its shard. It
 // stops when the returned function is called.
-func (s *Session) showProgress() (end func()) {
-	ctx, cancel := context.WithCancel(s.ctx)
+func (c *checkpointer) showProgress() (end func()) {
+	ctx, cancel := context.WithCancel(c.ctx)
 	var ended sync.WaitGroup
-	step, first := s.jobStep(), s.p.archive.Written()
-	if s.p.stopping() {
-		s.p.announceSave(ctx, step)
+	step, first := c.p.jobStep(c.st), c.p.archive.Written()
+	if c.p.stopping() {
+		c.p.announceSave(ctx, step)
 	}
 	ended.Go(func() {
 		look := time.NewTicker(progressEvery)
@@ -133,11 +133,11 @@ func (s *Session) showProgress() (end func()) {
 			case <-ctx.Done():
 				return
 			}
-			if now := s.p.archive.Written(); now > before {
+			if now := c.p.archive.Written(); now > before {
 				before = now
-				s.p.announceSave(ctx, step)
-				if s.rank == 0 {
-					s.p.job.Say(ctx, fmt.Sprintf("saving step %d: rank 0 has written %d MiB", step, (now-first)>>20))
+				c.p.announceSave(ctx, step)
+				if c.rank == 0 {
+					c.p.job.Say(ctx, fmt.Sprintf("saving step %d: rank 0 has written %d MiB", step, (now-first)>>20))
 				}
 			}
 		}
@@ -149,73 +149,73 @@ func (s *Session) showProgress() (end func()) {
 }
 
 // writeLast writes and publishes the checkpoint for saveLast, which handles the reporting and the fallback.
-func (s *Session) writeLast() error {
-	v, w := &s.saving, s.p.saver
-	s.p.doing.Set(steptime.Saves)
-	defer s.p.doing.Set(steptime.Works)
-	under := v.Open && v.meta.Step == s.jobStep() // a checkpoint of this step is already being written
+func (c *checkpointer) writeLast() error {
+	w := c.p.saver
+	c.doing.Set(steptime.Saves)
+	defer c.doing.Set(steptime.Works)
+	under := c.Open && c.meta.Step == c.p.jobStep(c.st) // a checkpoint of this step is already being written
 	began := time.Now()
 	if under {
-		began = s.p.took
+		began = c.p.took
 	}
-	if v.Open && !under {
+	if c.Open && !under {
 		w.Drop() // it would only delay the final checkpoint
 	}
-	if err := w.Wait(s.ctx); err != nil {
+	if err := w.Wait(c.ctx); err != nil {
 		return err
 	}
-	if err := s.prepareSave(); err != nil {
+	if err := c.prepareSave(); err != nil {
 		return err
 	}
-	v.meta = s.meta()
+	c.meta = c.newMeta()
 	if !under {
-		if done, err := s.broadcastBool(0, s.p.isSaved(v.meta) && !isDeleted(s.p.saved.Load().Path)); done || err != nil {
-			s.amend(err)
+		if done, err := c.broadcastBool(0, c.p.isSaved(c.meta) && !isDeleted(c.p.saved.Load().Path)); done || err != nil {
+			c.amend(err)
 			return err
 		}
 	}
-	v.Open, v.Owed = false, false
+	c.Open, c.Owed = false, false
 	var sums []checkpoint.Sum
 	var err error
 	if under {
 		sums, err = w.Taken()
 	} else {
-		s.p.doing.Set(steptime.Saves)
-		sums, err = w.SaveNow(s.ctx, s.try(), v.shard)
+		c.doing.Set(steptime.Saves)
+		sums, err = w.SaveNow(c.ctx, c.attempt(), c.shard)
 	}
-	all, failed, lost := s.exchange(sums, err)
+	all, failed, lost := c.exchangeSums(sums, err)
 	if lost != nil {
 		return lost
 	}
 	if failed >= 0 {
-		return s.unsaved(failed, err)
+		return c.shareWriteError(failed, err)
 	}
 	var path string
-	if s.rank == 0 {
-		s.p.doing.Set(steptime.Saves)
-		if path, err = s.p.archive.Publish(s.ctx, v.meta, all, s.p.current(s.gen.ID)); err == nil {
-			v.sums = all
-			s.p.durable(path, v.meta, began, false)
+	if c.rank == 0 {
+		c.doing.Set(steptime.Saves)
+		if path, err = c.p.archive.Publish(c.ctx, c.meta, all, c.p.current(c.gen.ID)); err == nil {
+			c.sums = all
+			c.p.durable(path, c.meta, began, false)
 		}
 	}
-	fenced, lost := s.broadcastBool(0, errors.Is(err, checkpoint.ErrFenced))
+	fenced, lost := c.broadcastBool(0, errors.Is(err, checkpoint.ErrFenced))
 	if fenced {
 		return errSuperseded
 	}
 	if lost != nil {
 		return lost
 	}
-	bad, lost := s.broadcastBool(0, err != nil)
+	bad, lost := c.broadcastBool(0, err != nil)
 	if lost != nil {
 		return lost
 	}
 	if bad {
-		return s.unsaved(0, err)
+		return c.shareWriteError(0, err)
 	}
-	if s.rank == 0 && !s.p.emergency.orphaned.Load() { // a job that has taken over may need the older checkpoints
-		s.p.doing.Set(steptime.Saves)
-		if err := w.Retain(s.ctx, s.try()); err != nil && s.ctx.Err() == nil {
-			s.Log("warning: %v", err)
+	if c.rank == 0 && !c.p.emergency.orphaned.Load() { // a job that has taken over may need the older checkpoints
+		c.doing.Set(steptime.Saves)
+		if err := w.Retain(c.ctx, c.attempt()); err != nil && c.ctx.Err() == nil {
+			c.log("warning: %v", err)
 		}
 	}
 	return nil
@@ -230,40 +230,10 @@ func isDeleted(path string) bool {
 // amend is called if the last step already has a checkpoint. It updates that checkpoint's manifest to record that
 // the program has since finished the step's loop body. If the update fails, a resumed job repeats the rest of the
 // body.
-func (s *Session) amend(err error) {
-	v := &s.saving
-	if err == nil && s.rank == 0 && v.sums != nil && s.st.after.stage != protocol.InBody {
-		_, _ = s.p.archive.Publish(s.ctx, v.meta, v.sums, s.p.current(s.gen.ID))
+func (c *checkpointer) amend(err error) {
+	if err == nil && c.rank == 0 && c.sums != nil && c.st.after.stage != protocol.InBody {
+		_, _ = c.p.archive.Publish(c.ctx, c.meta, c.sums, c.p.current(c.gen.ID))
 	}
-}
-
-// broadcastBool broadcasts a boolean from rank. It is collective.
-func (s *Session) broadcastBool(rank int, yes bool) (bool, error) {
-	said := []int64{0}
-	if yes {
-		said[0] = 1
-	}
-	s.p.doing.Set(steptime.Waits)
-	err := s.comm.Broadcast(kernels.Of(said), rank)
-	return said[0] != 0, err
-}
-
-// unsaved broadcasts the error message of the given rank, whose write failed, and returns it as an unsaved error on
-// all ranks. own is this rank's error. It is collective.
-func (s *Session) unsaved(rank int, own error) error {
-	var text string
-	if rank == s.rank {
-		text = own.Error()
-	}
-	s.p.doing.Set(steptime.Waits)
-	text, err := broadcastText(s.comm, text, rank)
-	if err != nil {
-		return err
-	}
-	if rank == s.rank {
-		return unsaved{rank, own}
-	}
-	return unsaved{rank, errors.New(text)}
 }
 
 // paused is the error that ends a job at the limit of --stop-after or --max-steps. It wraps ErrStopped, so the
@@ -311,9 +281,9 @@ func (s *Session) pause() error {
 		e.epochs = s.p.guards.StopAfter
 	}
 	if s.Benchmark() {
-		e.setup = s.setup()
+		e.setup = s.net.describeSetup()
 	}
-	if err := s.saveAtLimit(); err != nil {
+	if err := s.saving.saveAtLimit(s.atMaxSteps()); err != nil {
 		return err
 	}
 	if s.rank == 0 {
@@ -324,18 +294,18 @@ func (s *Session) pause() error {
 
 // saveAtLimit writes a checkpoint if checkpoints are enabled. It returns only after all ranks have called it,
 // because the first rank to exit starts the grace period for all other ranks.
-func (s *Session) saveAtLimit() error {
+func (c *checkpointer) saveAtLimit(maxSteps bool) error {
 	switch {
-	case s.p.saves.Dir == "", s.st.step == 0 && s.atMaxSteps(): // the previous phase has already saved its final state
-		s.Waiting(true)
-		defer s.Waiting(false)
-		return s.comm.Barrier()
-	case s.st.Foreign != nil:
-		return s.saveNow()
-	case s.st.Model == nil:
-		if err := s.beginSaving(); err != nil {
+	case c.p.saves.Dir == "", c.st.step == 0 && maxSteps: // the previous phase has already saved its final state
+		c.waiting(true)
+		defer c.waiting(false)
+		return c.comm.Barrier()
+	case c.st.Foreign != nil:
+		return c.saveNow()
+	case c.st.Model == nil:
+		if err := c.begin(); err != nil {
 			return err
 		}
 	}
-	return s.saveLast()
+	return c.saveLast()
 }

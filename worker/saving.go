@@ -16,6 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/internal/sys/awake"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/internal/input"
 	"github.com/gorun-ml/gorun/worker/internal/protocol"
@@ -35,8 +36,14 @@ const settleWithin = 10 * time.Second
 // cannot be trusted, because this process may have been suspended and replaced in the meantime.
 const staleAfter = time.Second
 
-// saving tracks a session's checkpoints.
-type saving struct {
+// A checkpointer writes and publishes the checkpoints of one generation.
+type checkpointer struct {
+	*rankGroup
+	p       *process
+	st      *State
+	links   topology.Links
+	catalog *shardstore.Catalog // of a sharded state; built on first use
+
 	protocol.Checkpoints
 	shard *checkpoint.Shard
 	meta  checkpoint.Meta
@@ -131,173 +138,170 @@ func (p *process) current(gen uint64) func(ctx context.Context) error {
 	}
 }
 
-// beginSaving opens the checkpoint location, and determines the data that this rank writes to checkpoints. It does
+// begin opens the checkpoint location, and determines the data that this rank writes to checkpoints. It does
 // nothing if checkpoints are disabled.
-func (s *Session) beginSaving() (err error) {
-	c := s.p.saves
-	if c.Dir == "" {
+func (c *checkpointer) begin() (err error) {
+	saves := c.p.saves
+	if saves.Dir == "" {
 		return nil
 	}
-	if err := s.p.openArchive(); err != nil {
+	if err := c.p.openArchive(); err != nil {
 		return err
 	}
-	if s.p.saver == nil {
-		s.p.saver = checkpoint.NewSaver(s.p.archive, checkpoint.Retention{Keep: max(c.Keep, 1), For: c.KeepFor, Run: s.st.lineage})
+	if c.p.saver == nil {
+		c.p.saver = checkpoint.NewSaver(c.p.archive, checkpoint.Retention{Keep: max(saves.Keep, 1), For: saves.KeepFor, Run: c.st.lineage})
 	}
-	if !s.st.sharded() {
-		s.saving.shard, err = checkpoint.Cut(s.st.tensors(), checkpoint.Own{}, s.rank, s.size)
+	if !c.st.sharded() {
+		c.shard, err = checkpoint.Cut(c.st.tensors(), checkpoint.Own{}, c.rank, c.size)
 		return err
 	}
-	if s.catalog == nil {
-		if s.catalog, err = s.newCatalog(); err != nil {
+	if c.catalog == nil {
+		if c.catalog, err = c.newCatalog(); err != nil {
 			return err
 		}
 	}
-	s.saving.shard, err = s.catalog.Checkpoint()
+	c.shard, err = c.catalog.Checkpoint()
 	return err
 }
 
 // newCatalog finds out which ranks hold which parts of a sharded state's tensors. It is collective.
-func (s *Session) newCatalog() (*shardstore.Catalog, error) {
-	parts, err := s.st.store.Parts()
-	if err != nil && s.p.saves.Dir != "" {
+func (c *checkpointer) newCatalog() (*shardstore.Catalog, error) {
+	parts, err := c.st.store.Parts()
+	if err != nil && c.p.saves.Dir != "" {
 		return nil, err
 	}
-	for _, t := range stored(s.st.common()) {
+	for _, t := range stored(c.st.common()) {
 		parts = append(parts, checkpoint.Part{Tensor: t})
 	}
-	return shardstore.NewCatalog(s.comm, parts, s.st.store.IsWeight, &s.p.doing)
+	return shardstore.NewCatalog(c.comm, parts, c.st.store.IsWeight, c.doing)
 }
 
-// endSaving abandons a checkpoint that can no longer be completed. A replacement is taken after the first step of
+// end abandons a checkpoint that can no longer be completed. A replacement is taken after the first step of
 // the next generation, because the regular interval may be hours.
-func (s *Session) endSaving(err error) {
-	w, v := s.p.saver, &s.saving
+func (c *checkpointer) end(err error) {
+	w := c.p.saver
 	if w == nil {
 		return
 	}
 	broken := lost(err) && !errors.Is(err, errPlanned)
-	if v.Open || v.Owed || broken && w.Busy() {
-		s.p.save.Store(true)
+	if c.Open || c.Owed || broken && w.Busy() {
+		c.p.save.Store(true)
 	}
-	if v.Open || broken {
+	if c.Open || broken {
 		w.Drop()
 	}
 }
 
-// markSaving reports whether this rank requests a checkpoint in the current step, and whether it is still writing
+// vote reports whether this rank requests a checkpoint in the current step, and whether it is still writing
 // the previous one. Only rank 0's clock decides when a time-based checkpoint is due.
-func (s *Session) markSaving() (requests, writing bool) {
-	s.saving.Publishing = false
-	every := s.p.saves.Interval
-	requests = s.p.save.Load() || s.rank == 0 && every > 0 && !s.saving.Owed && time.Since(s.p.took) >= every
-	return requests, s.p.saver != nil && s.p.saver.Busy()
+func (c *checkpointer) vote() (requests, writing bool) {
+	c.Publishing = false
+	every := c.p.saves.Interval
+	requests = c.p.save.Load() || c.rank == 0 && every > 0 && !c.Owed && time.Since(c.p.took) >= every
+	return requests, c.p.saver != nil && c.p.saver.Busy()
 }
 
-// checkpoint starts or publishes a checkpoint after a step, as needed. All ranks make the same decision.
-func (s *Session) checkpoint(do protocol.Actions) error {
+// afterStep starts or publishes a checkpoint after a step, as needed. All ranks make the same decision.
+func (c *checkpointer) afterStep(do protocol.Actions) error {
 	if do.Save.Requested {
-		s.p.save.Store(false)
+		c.p.save.Store(false)
 	}
 	switch {
-	case s.p.saves.Dir == "":
+	case c.p.saves.Dir == "":
 		return nil
 	case do.Next == protocol.Stop:
-		return s.saveNow()
+		return c.saveNow()
 	}
-	v := &s.saving
-	action := v.Advance(do.Save)
-	if action == protocol.Overrun && !s.p.told {
-		s.p.told = true
-		s.Log("rank %d is still writing a checkpoint after %d steps: checkpoints are skipped until it finishes",
-			do.Save.Writer, s.jobStep()-v.meta.Step)
+	action := c.Advance(do.Save)
+	if action == protocol.Overrun && !c.p.told {
+		c.p.told = true
+		c.log("rank %d is still writing a checkpoint after %d steps: checkpoints are skipped until it finishes",
+			do.Save.Writer, c.p.jobStep(c.st)-c.meta.Step)
 	}
 	if action == protocol.Wait || action == protocol.Overrun {
 		return nil
 	}
 	start := time.Now()
-	defer func() { v.held += time.Since(start) }()
+	defer func() { c.held += time.Since(start) }()
 	if action == protocol.Publish {
-		return s.publishWritten() // rank 0 then counts as busy until it has published
+		return c.publishWritten() // rank 0 then counts as busy until it has published
 	}
-	if err := s.prepareSave(); err != nil {
+	if err := c.prepareSave(); err != nil {
 		return err
 	}
-	v.Owed, v.Open, v.meta = false, true, s.meta()
-	s.p.took = start
-	v.taken++
-	return s.p.saver.Save(s.try(), v.shard)
+	c.Owed, c.Open, c.meta = false, true, c.newMeta()
+	c.p.took = start
+	c.taken++
+	return c.p.saver.Save(c.attempt(), c.shard)
 }
 
-func (s *Session) try() checkpoint.Try {
-	return checkpoint.Try{Run: s.p.mark, Generation: s.p.gen.Load(), Step: s.saving.meta.Step}
+func (c *checkpointer) attempt() checkpoint.Try {
+	return checkpoint.Try{Run: c.p.mark, Generation: c.p.gen.Load(), Step: c.meta.Step}
 }
 
 // publishWritten makes rank 0 publish the checkpoint that all ranks have finished writing. It is collective.
-func (s *Session) publishWritten() error {
-	v := &s.saving
-	sums, err := s.p.saver.Taken()
-	v.Open = false
-	all, failed, lost := s.exchange(sums, err)
+func (c *checkpointer) publishWritten() error {
+	sums, err := c.p.saver.Taken()
+	c.Open = false
+	all, failed, lost := c.exchangeSums(sums, err)
 	switch {
 	case lost != nil:
 		return lost
 	case failed >= 0:
-		if failed == s.rank {
-			s.p.notSaved(v.meta, err, true, "")
+		if failed == c.rank {
+			c.p.notSaved(c.meta, err, true, "")
 		}
-		return s.p.saver.Withdraw()
-	case s.rank != 0:
+		return c.p.saver.Withdraw()
+	case c.rank != 0:
 		return nil
 	}
-	v.sums = all
-	return s.p.saver.Publish(v.meta, all, s.p.current(s.gen.ID), s.p.published(v.meta))
+	c.sums = all
+	return c.p.saver.Publish(c.meta, all, c.p.current(c.gen.ID), c.p.published(c.meta))
 }
 
 // publishNow waits for the checkpoint in progress and publishes it. It is collective.
-func (s *Session) publishNow() error {
-	if !s.saving.Open {
+func (c *checkpointer) publishNow() error {
+	if !c.Open {
 		return nil
 	}
-	s.p.doing.Set(steptime.Saves)
-	err := s.p.saver.Wait(s.ctx)
-	s.p.doing.Set(steptime.Works)
+	c.doing.Set(steptime.Saves)
+	err := c.p.saver.Wait(c.ctx)
+	c.doing.Set(steptime.Works)
 	if err != nil {
 		return err
 	}
-	return s.publishWritten()
+	return c.publishWritten()
 }
 
 // publishSoon waits for the checkpoint being written and publishes it, unless the wait exceeds settleWithin. It is
 // called before work that has no steps, such as an evaluation, during which the checkpoint would otherwise stay
 // unpublished. It is collective.
-func (s *Session) publishSoon() error {
-	v := &s.saving
-	if !v.Open || v.tried == v.meta.Step {
+func (c *checkpointer) publishSoon() error {
+	if !c.Open || c.tried == c.meta.Step {
 		return nil
 	}
-	v.tried = v.meta.Step
-	ctx, cancel := context.WithTimeout(s.ctx, settleWithin)
+	c.tried = c.meta.Step
+	ctx, cancel := context.WithTimeout(c.ctx, settleWithin)
 	defer cancel()
 	busy := []int64{0}
-	s.p.doing.Set(steptime.Saves)
-	if s.p.saver.Wait(ctx) != nil {
+	c.doing.Set(steptime.Saves)
+	if c.p.saver.Wait(ctx) != nil {
 		busy[0] = 1
 	}
-	s.Waiting(true)
-	defer s.Waiting(false)
-	if err := s.comm.AllReduce(kernels.Of(busy), kernels.Max); err != nil || busy[0] != 0 {
+	c.waiting(true)
+	defer c.waiting(false)
+	if err := c.comm.AllReduce(kernels.Of(busy), kernels.Max); err != nil || busy[0] != 0 {
 		return err
 	}
-	v.Publishing = true
-	return s.publishWritten()
+	c.Publishing = true
+	return c.publishWritten()
 }
 
-// exchange all-gathers the checksums of the checkpoint files that the ranks have written. failed is the first rank
+// exchangeSums all-gathers the checksums of the checkpoint files that the ranks have written. failed is the first rank
 // whose write failed, or -1. It is collective.
-func (s *Session) exchange(sums []checkpoint.Sum, failure error) (all []checkpoint.Sum, failed int, err error) {
+func (c *checkpointer) exchangeSums(sums []checkpoint.Sum, failure error) (all []checkpoint.Sum, failed int, err error) {
 	const words = 1 + 32/8
-	files := s.saving.shard.Files()
+	files := c.shard.Files()
 	own := make([]int64, 1+words*files)
 	if failure != nil {
 		own[0] = 1
@@ -310,14 +314,14 @@ func (s *Session) exchange(sums []checkpoint.Sum, failure error) (all []checkpoi
 			w[1+k] = int64(binary.LittleEndian.Uint64(sum.SHA256[8*k:]))
 		}
 	}
-	flat := make([]int64, len(own)*s.size)
-	s.p.doing.Set(steptime.Waits)
-	err = s.comm.AllGather(kernels.Of(flat), kernels.Of(own))
-	s.p.doing.Set(steptime.Works)
+	flat := make([]int64, len(own)*c.size)
+	c.doing.Set(steptime.Waits)
+	err = c.comm.AllGather(kernels.Of(flat), kernels.Of(own))
+	c.doing.Set(steptime.Works)
 	if err != nil {
 		return nil, 0, err
 	}
-	for rank := range s.size {
+	for rank := range c.size {
 		of := flat[rank*len(own):]
 		if of[0] != 0 {
 			return nil, rank, nil
@@ -381,40 +385,55 @@ func (p *process) durable(path string, m checkpoint.Meta, began time.Time, backg
 	p.job.Saved(context.Background(), s) // best effort; only a hint in the verdict depends on it
 }
 
-func (s *Session) meta() checkpoint.Meta {
+func (c *checkpointer) newMeta() checkpoint.Meta {
 	m := checkpoint.Meta{
-		Job: s.p.name, Run: s.p.mark, Lineage: s.st.lineage, Generation: s.p.gen.Load(), Ranks: s.size,
-		Step: s.jobStep(), Epoch: s.p.phases.epochs() + s.st.after.epoch, Extra: map[string]string{}, Divided: s.st.sharded(),
+		Job: c.p.name, Run: c.p.mark, Lineage: c.st.lineage, Generation: c.p.gen.Load(), Ranks: c.size,
+		Step: c.p.jobStep(c.st), Epoch: c.p.phases.epochs() + c.st.after.epoch, Extra: map[string]string{}, Divided: c.st.sharded(),
 	}
-	maps.Copy(m.Extra, s.notes())
-	noteExperiment(m.Extra, s.p.saves)
-	if s.p.emergency.orphaned.Load() {
-		m.Extra[manifestnote.Unconfirmed] = s.p.started.UTC().Format(time.RFC3339Nano)
+	maps.Copy(m.Extra, c.notes())
+	noteExperiment(m.Extra, c.p.saves)
+	if c.p.emergency.orphaned.Load() {
+		m.Extra[manifestnote.Unconfirmed] = c.p.started.UTC().Format(time.RFC3339Nano)
 	}
-	if _, base := s.st.base(); base != "" {
+	if _, base := c.st.base(); base != "" {
 		m.Extra[baseNote] = base
 	}
-	if len(s.st.kept) > 0 {
-		m.Extra[keptNote] = string(s.st.kept.names())
+	if len(c.st.kept) > 0 {
+		m.Extra[keptNote] = string(c.st.kept.names())
 	}
-	m.Model = strconv.FormatUint(digest(s.st.layout()), 16)
-	m.Extra["links"] = string(probe.Encode(s.links)) // records the summation order
-	s.p.phases.note(m)
-	s.st.data.store(m.Extra)
-	if s.st.position != (input.Position{}) {
-		s.st.position.Store(m)
+	m.Model = strconv.FormatUint(digest(c.st.layout()), 16)
+	m.Extra["links"] = string(probe.Encode(c.links)) // records the summation order
+	c.p.phases.note(m)
+	c.st.data.store(m.Extra)
+	if c.st.position != (input.Position{}) {
+		c.st.position.Store(m)
 	}
-	if b := s.st.sampled(); b != nil {
+	if b := c.st.sampled(); b != nil {
 		m.Seed = b.Seed
 		m.Extra["samples"], m.Extra["batch"] = strconv.Itoa(b.Samples), strconv.Itoa(b.Batch)
-		m.Extra["world"] = strconv.Itoa(s.st.world)
+		m.Extra["world"] = strconv.Itoa(c.st.world)
 		m.Extra["scale_batch"] = strconv.FormatBool(b.ScaleBatch)
 	}
-	if s.st.Wire == kernels.Float16 {
-		s.st.scaling.Store(m)
+	if c.st.Wire == kernels.Float16 {
+		c.st.scaling.Store(m)
 	}
-	if s.st.step > 0 {
-		s.st.noteAftermath(m)
+	if c.st.step > 0 {
+		c.st.noteAftermath(m)
 	}
 	return m
+}
+
+// notes returns the result of State.Notes. An emergency checkpoint is saved without the notes if that hook panics.
+func (c *checkpointer) notes() map[string]string {
+	if c.st.Notes == nil {
+		return nil
+	}
+	if c.gen.Emergency {
+		defer func() {
+			if value := recover(); value != nil {
+				c.log("warning: the checkpoint has no notes, because State.Notes panicked: %v", value)
+			}
+		}()
+	}
+	return c.st.Notes()
 }

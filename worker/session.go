@@ -7,13 +7,10 @@ import (
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/internal/input"
-	"github.com/gorun-ml/gorun/worker/internal/linkmon"
 	"github.com/gorun-ml/gorun/worker/internal/protocol"
-	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -28,45 +25,63 @@ const lanes = 4
 // The first error ends the session, and every later call returns it. The training function should return that
 // error. Run then decides whether to start a new generation or to fail.
 type Session struct {
-	p          *process
-	ctx        context.Context
-	planned    <-chan struct{}        // closed when a planned next generation is announced
-	next       *rendezvous.Generation // that generation; valid once planned is closed
-	gen        rendezvous.Generation
-	rank, size int
-	mesh       transport.Mesh
-	comm       *collective.Comm
-	parallel   parallelism
-	links      topology.Links
-	watch      *linkmon.Watch // nil on one host
-	st         *State
-	budget     budget // memory budget for a model with a frozen base
-	shares     *input.Shares
-	repeated   []int // samples of the repeated step
-	stepper    *stepper
-	saving     saving
-	catalog    *shardstore.Catalog // of a sharded state; built on first use
-	whole      wholeWeights
-	verifier   *stateVerifier // nil if the state is not verified
-	repairs    int            // number of repairs of a Replicated state
-	at         protocol.Position
-	summary    []string
-	bundle     *control.Bundle // the last export
-	sampler    *Sampler        // of the last loop over Steps that has begun; nil before the first
-	results    []float64       // of Evaluate and Mean outside of loops, for a replay of this phase
-	skipped    []string        // paths that Save skipped since the last loop began, because at.Past was set
-	replay     *phase          // the finished phase that the program is repeating; nil in any other session
-	err        error
+	rankGroup
+	p   *process
+	st  *State
+	at  protocol.Position
+	err error
 
-	dataChecked int          // the last loop whose data was compared between ranks
-	sumVerifier *sumVerifier // nil unless the steps of Sum are verified
+	parallel  parallelism
+	net       interconnect
+	preflight preflight
+	compiler  compiler
+	reporter  reporter
+	saving    checkpointer
+	loader    loader
+	recovery  recovery
+	resizer   resizer
+	verifier  verifier
+	evaluator evaluator
 
-	held       control.Report // the last step's report, until it is sent
-	ownTimings steptime.Timer // timings of the current step, if the state has no Model
-	asked      []string       // names that Kept was called with
-	applying   bool           // within the apply of Sum
+	// Loops over Steps.
+	sampler     *Sampler // of the last loop that has begun; nil before the first
+	shares      *input.Shares
+	stepper     *stepper
+	repeated    []int // samples of the repeated step
+	dataChecked int   // the last loop whose data was compared between ranks
+	whole       wholeWeights
 
-	reducedElsewhere int64 // Outcome.ReducedBytes of the last step
+	// Sum and EndStep.
+	ownTimings steptime.Timer // timings of the current step
+	sumReplica *sumReplica    // nil unless the steps of Sum are verified
+	snapshot   snapshotReplica
+	asked      []string // names that Kept was called with
+	applying   bool     // within the apply of Sum
+
+	// Results.
+	summary []string
+	bundle  *control.Bundle // the last export
+	results []float64       // of Evaluate and Mean outside of loops, for a replay of this phase
+	skipped []string        // paths that Save skipped since the last loop began, because at.Past was set
+	replay  *phase          // the finished phase that the program is repeating; nil in any other session
+}
+
+// newSession connects the parts of a session. Each part depends only on those before it.
+func newSession(p *process, st *State, ranks rankGroup, mesh transport.Mesh, links topology.Links) *Session {
+	s := &Session{rankGroup: ranks, p: p, st: st}
+	g := &s.rankGroup
+	g.doing, g.log = &p.doing, s.Log
+	s.net = interconnect{rankGroup: g, p: p, st: st, mesh: mesh, links: links}
+	s.preflight = preflight{rankGroup: g, p: p, st: st}
+	s.compiler = compiler{rankGroup: g, p: p, st: st, parallel: &s.parallel}
+	s.reporter = reporter{rankGroup: g, p: p, st: st}
+	s.saving = checkpointer{rankGroup: g, p: p, st: st, links: links}
+	s.loader = loader{rankGroup: g, p: p, st: st, saving: &s.saving, reportRun: s.reportRun}
+	s.recovery = recovery{rankGroup: g, p: p, st: st, parallel: &s.parallel, saving: &s.saving, loader: &s.loader, reporter: &s.reporter}
+	s.resizer = resizer{rankGroup: g, p: p, st: st, saving: &s.saving, recovery: &s.recovery}
+	s.verifier = verifier{rankGroup: g, st: st, parallel: &s.parallel}
+	s.evaluator = evaluator{rankGroup: g, p: p, st: st, parallel: &s.parallel, compiler: &s.compiler, saving: &s.saving, reporter: &s.reporter}
+	return s
 }
 
 // Rank returns this process's rank, from 0.

@@ -51,7 +51,8 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 		return err
 	}
 	comm := collective.New(mesh, w, rank, collective.Options{Lanes: st.lanes(), Algorithm: p.network.Algorithm, Links: &links})
-	s := &Session{p: p, ctx: ctx, planned: planned, next: next, gen: gen, rank: rank, size: len(peers), mesh: mesh, comm: comm, links: links, st: st}
+	s := newSession(p, st, rankGroup{ctx: ctx, gen: gen, rank: rank, size: len(peers), comm: comm}, mesh, links)
+	s.resizer.planned, s.resizer.next = planned, next
 	if r := apart(mesh, gen.Members, rank); r >= 0 && p.network.Transport == TransportAuto {
 		s.Log("warning: ranks %d and %d can't share memory (%s): they use tcp", rank, r, whyApart(mesh))
 	}
@@ -66,45 +67,28 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 	if agreed(err) {
 		cause = nil
 	}
-	s.endSaving(err)
+	s.saving.end(err)
 	if s.at.Left {
 		p.doing.Set(steptime.Waits)
-		if s.prepareResize() == nil && comm.Barrier() == nil {
+		if s.resizer.prepare() == nil && comm.Barrier() == nil {
 			cause = err // safe after the barrier: the abort cannot overtake any data
 		}
 	}
 	mesh.Close(cause) // tells waiting peers why this rank gave up
 	// The state must be copied back from the device, or this rank cannot continue.
-	closed := errors.Join(s.stepper.leave(), s.disconnectModel(), st.host.Leave(), comm.Close(), s.stepper.free(), st.placement.MoveToHost())
+	closed := errors.Join(s.stepper.leave(), s.parallel.disconnectModel(s.st), st.host.Leave(), comm.Close(), s.stepper.free(), st.placement.MoveToHost())
 	if device.Gone(err) {
 		return err // the other errors are consequences
 	}
 	return errors.Join(err, closed)
 }
 
-// superseded returns an error once the session can no longer complete steps, because a newer generation has begun,
-// the launcher is lost, or a request to stop the job has interrupted the session.
-func (s *Session) superseded() error {
-	if s.ctx.Err() == nil {
-		return nil
-	}
-	switch cause := context.Cause(s.ctx); {
-	case errors.Is(cause, errInterrupted):
-		return errInterrupted
-	case errors.Is(cause, control.ErrLost):
-		return cause
-	case s.size > 1 && errors.Is(cause, errSuperseded):
-		return errSuperseded
-	}
-	return nil
-}
-
 // live synchronizes the state with the other ranks, calls the program's training function, and then saves the final
 // state and reports to the launcher.
 func (s *Session) live(train func(context.Context, *Session) error) (err error) {
 	err = errPanicked // overwritten by a normal return
-	defer func() { s.recordFailure(err) }()
-	if err := s.agreeOnPhase(); err != nil {
+	defer func() { s.reporter.recordFailure(err) }()
+	if err := s.recovery.agreeOnPhase(); err != nil {
 		return s.fail(err)
 	}
 	s.setWholeHook(false)
@@ -113,16 +97,16 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	if s.gen.Emergency {
 		return s.saveEmergency()
 	}
-	if err := s.enough(); err != nil {
+	if err := s.resizer.requireRanks(); err != nil {
 		return s.fail(err)
 	}
-	if err := s.checkMemoryBudget(); err != nil {
+	if err := s.compiler.checkMemoryBudget(); err != nil {
 		return s.fail(err)
 	}
-	if err := s.preflightCheckpoints(); err != nil {
+	if err := s.preflight.checkCheckpoints(); err != nil {
 		return s.fail(err)
 	}
-	if err := s.watchLinks(); err != nil {
+	if err := s.net.watchLinks(); err != nil {
 		return s.fail(err)
 	}
 	if err := s.recoverState(); err != nil {
@@ -133,15 +117,17 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	if !s.st.inherited { // the state is from a checkpoint or has its initial values
 		s.p.emergency.covered.Store(int64(s.jobStep()))
 	}
-	if err := s.preflightOutput(); err != nil {
+	if err := s.preflight.checkOutputs(); err != nil {
 		return s.fail(err)
 	}
-	s.reportAlgorithm()
-	s.beginVerifyingSums()
+	s.net.reportAlgorithm()
+	if s.sumReplica = newSumReplica(s.st, s.p.guards.VerifyEvery, s.size); s.sumReplica != nil {
+		s.verifier.state = s.sumReplica
+	}
 	s.at.Resumes, s.st.after.led = s.st.after.stage, s.rank == 0
 	s.ownTimings.Open(&s.p.doing)
 	if s.st.Foreign != nil {
-		if err := s.beginSaving(); err != nil {
+		if err := s.saving.begin(); err != nil {
 			return s.fail(err)
 		}
 		if s.atMaxSteps() { // otherwise the program would apply another step before it calls EndStep
@@ -149,20 +135,28 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 		}
 	}
 	s.p.doing.Set(steptime.Works)
-	defer s.release() // also after a panic
+	defer s.reporter.flush() // also after a panic
 	s.beginWhole()
 	err = s.call(train)
-	s.release()
+	s.reporter.flush()
 	if s.err != nil {
 		err = s.err // train's own error may hide the cause
 	}
 	if what, ok := errors.AsType[control.StateLost](err); ok {
-		return s.fail(s.rollBackLost(what))
+		return s.fail(s.recovery.rollBackLost(what))
 	}
-	if err = cmp.Or(err, s.checkHeld()); err != nil {
+	if err = cmp.Or(err, s.saving.checkHeld()); err != nil {
 		return s.fail(err)
 	}
 	return s.finish()
+}
+
+// recoverState gives this rank its part of the newest state, and connects the model to its peers. It is collective.
+func (s *Session) recoverState() error {
+	if err := s.recovery.synchronize(); err != nil || s.st.store == nil {
+		return err
+	}
+	return s.connectModel()
 }
 
 // finish saves the final state and notifies the launcher. It then keeps serving peers until all ranks have finished
@@ -172,14 +166,14 @@ func (s *Session) finish() error {
 	if s.err != nil { // the program may use its model after Run
 		return s.err
 	}
-	if err := s.verifyLastSum(); err != nil {
+	if err := s.sumReplica.checkFinal(&s.verifier); err != nil {
 		return s.fail(err)
 	}
 	if err := s.saveSkipped(); err != nil {
 		return s.fail(err)
 	}
 	s.p.doing.Set(steptime.Saves)
-	if err := s.saveEnd(); err != nil {
+	if err := s.saving.saveEnd(s.shares != nil); err != nil {
 		return s.fail(err)
 	}
 	s.p.phases.last = s.outline()
@@ -197,8 +191,8 @@ func (s *Session) finish() error {
 	case <-s.ctx.Done(): // canceled by the generation watch, which ends if the launcher does
 	case <-odd:
 		return s.fail(s.comm.Err())
-	case <-s.planned:
-		if s.over() {
+	case <-s.resizer.planned:
+		if s.resizer.jobEnded() {
 			return nil
 		}
 		return s.fail(errPlanned)
@@ -209,23 +203,6 @@ func (s *Session) finish() error {
 		return cause
 	}
 	return nil
-}
-
-// over is called if a resize is announced after this rank has finished training. It waits for the launcher's
-// decision. It reports whether the job has ended because all ranks finished, in which case the resize does not
-// happen.
-func (s *Session) over() bool {
-	ctx, cancel := context.WithTimeout(s.ctx, endNews)
-	defer cancel()
-	if s.p.fixed { // this rank cannot join that generation, so wait without a timeout
-		ctx = s.ctx
-	}
-	g, err := s.p.job.Watch(ctx, s.next.ID)
-	if err != nil || !g.Done {
-		return false
-	}
-	*s.next = g
-	return true
 }
 
 // world returns the placement of a generation's ranks on hosts. Hosts are numbered in order of their first rank.

@@ -27,7 +27,7 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 		s.at.EnterLoop()
 		s.skipped = nil
 		defer func() { s.at.Place = protocol.BetweenLoops }()
-		defer s.exitLoop()
+		defer s.whole.exitLoop()
 		yield = s.enterLoop(yield)
 		if s.err != nil {
 			return
@@ -59,7 +59,7 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 			s.completed()
 		}
 		for s.err == nil && s.st.step < total && !s.st.record.stoppedEarly() {
-			s.release()
+			s.reporter.flush()
 			before := s.st.step
 			if epoch, _, _ := s.shares.Find(s.st.position, before, s.replicas()); s.beyond(epoch+1) || s.atMaxSteps() {
 				s.fail(s.pause())
@@ -80,7 +80,7 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 		}
 		s.at.FinishLoop(p.Epochs, s.st.step, total)
 		s.saveLoop()
-		s.logProfile()
+		s.reporter.logProfile()
 		s.endLoop()
 	}
 }
@@ -117,10 +117,10 @@ func (s *Session) begin(p Sampler) (current bool, err error) {
 // prepareLoop compiles the model for this rank's share of the batch and lays out the buckets.
 func (s *Session) prepareLoop(p Sampler) (err error) {
 	fresh := s.st.step == s.st.position.Series.Step
-	if err := s.checkRate(); err != nil {
+	if err := s.preflight.checkRate(s.replicas()); err != nil {
 		return err
 	}
-	s.checkMatrices()
+	s.preflight.checkMatrices()
 	replica, replicas := s.Replica()
 	if s.p.scale && !p.ScaleBatch {
 		p = s.st.scaleBatch(p, replicas)
@@ -145,34 +145,36 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 		s.repeated = s.shares.Previous(s.st.step, s.st.after.weight, replica, replicas)
 	}
 	if s.st.incomplete != "" {
-		return s.rollBackIncomplete(s.shares.Total(s.st.position, replicas))
+		return s.recovery.rollBackIncomplete(s.shares.Total(s.st.position, replicas))
 	}
 	s.st.microBatches = s.st.microBatchesFor(p.sampling().Rows(replicas))
 	rows := (p.sampling().Rows(replicas) + s.st.microBatches - 1) / s.st.microBatches
 	if s.st.Model.Rows() != rows {
-		if err := s.checkSteps(p); err != nil {
+		if err := s.compiler.checkSteps(p); err != nil {
 			return err
 		}
-		if err := s.compile(rows); err != nil {
+		if err := s.compiler.compile(rows); err != nil {
 			return err
 		}
 	}
-	s.describeChunks()
+	s.compiler.describeChunks()
 	if m, ok := s.st.Model.(Profiler); ok && s.p.profile {
 		m.Profile()
 	}
 	if err := s.placeState(); err != nil {
 		return err
 	}
-	if err := s.beginSaving(); err != nil {
+	if err := s.saving.begin(); err != nil {
 		return err
 	}
 	if m, ok := s.st.Model.(Noticer); ok && m.Notice() != "" && !s.st.noticed {
 		s.st.noticed = true
 		s.Log("note: %s", m.Notice())
 	}
-	s.verifier = newStateVerifier(s.st, s.p.guards.VerifyEvery, s.size)
-	s.st.peerAccess = s.mayUsePeerAccess()
+	if m := newModelReplica(s.st, s.p.guards.VerifyEvery, s.size); m != nil {
+		s.verifier.state = m
+	}
+	s.st.peerAccess = s.net.mayUsePeerAccess()
 	if s.stepper, err = s.newStepper(); err != nil {
 		return err
 	}
@@ -186,7 +188,7 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 			return fmt.Errorf("worker.Validation: %w", err)
 		}
 	}
-	if err := s.chooseTarget(); err != nil {
+	if err := s.evaluator.chooseTarget(s.stepper.feed); err != nil {
 		return err
 	}
 	var ahead *input.Prefetch
@@ -194,7 +196,7 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 		ahead = input.NewPrefetch(s.ctx, input.Source{Data: p.Data, Readers: p.Readers}, s.shares, replica, replicas, s.st.step, s.stepper.feed)
 	}
 	// With shared memory the cores do the all-reduce, and they are all busy during the backward pass.
-	s.stepper.overlap(s.st.placement != nil || s.size < s.p.cores || len(sharing(s.mesh, s.rank)) < s.size, ahead)
+	s.stepper.overlap(s.st.placement != nil || s.size < s.p.cores || len(sharing(s.net.mesh, s.rank)) < s.size, ahead)
 	s.logRoute()
 	s.limitProcs(true)
 	return s.p.buckets.Trim()

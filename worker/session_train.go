@@ -24,7 +24,7 @@ func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
 	if s.err != nil {
 		return 0, s.err
 	}
-	defer s.working(s.working(true))
+	defer s.whole.setWorking(s.whole.setWorking(true))
 	if s.at.Place == protocol.InRepeatedStep {
 		return s.st.after.loss, nil
 	}
@@ -34,12 +34,12 @@ func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
 	if step.Number != s.st.step {
 		return 0, s.fail(fmt.Errorf("step %d was passed to Train after %d were applied: pass the one that Steps gave", step.Number, s.st.step))
 	}
-	s.release()
+	s.reporter.flush()
 	s.st.after.stage = protocol.NextStep
 	if s.ctx.Err() != nil { // a single rank has no collective that would fail
 		return 0, s.fail(context.Cause(s.ctx))
 	}
-	row, err := s.row(read)
+	row, err := s.stepper.chooseReader(read)
 	if row != nil && step.Number == s.st.position.Series.Step {
 		row = s.stepper.feed.Guarded(row)
 	}
@@ -50,8 +50,11 @@ func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
 		return 0, s.fail(err)
 	}
 	all, do, err := s.computeStep(step, row)
-	if err == nil {
-		err = s.checkData(step, row)
+	if err == nil && s.dataChecked != s.at.Loops {
+		s.dataChecked = s.at.Loops
+		checker := dataChecker{rankGroup: &s.rankGroup, p: s.p, st: s.st, feed: s.stepper.feed, at: s.at}
+		err = checker.check(step, row)
+		s.stepper.timings.Record(steptime.Other)
 	}
 	if err != nil {
 		return 0, s.fail(err)
@@ -59,7 +62,7 @@ func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
 	skipped, bad := !do.Apply, s.st.bad
 	if !skipped {
 		s.st.bad.row = 0
-	} else if err := s.handleNonFinite(s.stepper.nonFinite(all)); err != nil {
+	} else if err := s.recovery.handleNonFinite(s.stepper.nonFinite(all)); err != nil {
 		return 0, s.fail(err)
 	}
 	if loss, err = s.stepper.apply(skipped); err != nil {
@@ -73,9 +76,9 @@ func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
 	// The step is applied. If a rank is lost from here on, the next generation completes what follows.
 	err = cmp.Or(s.stepper.publish(), s.st.updateAverage(), s.st.host.Interrupted())
 	if err == nil && do.Next != protocol.Stop && s.st.record.pending() {
-		err = s.validate()
+		err = s.evaluator.validate()
 	} else if err != nil && !s.st.record.pending() { // otherwise the generation that validates reports the step
-		s.hold(s.stepReport(step, loss, skipped), &s.stepper.timings)
+		s.reporter.queue(s.stepReport(step, loss, skipped), &s.stepper.timings)
 	}
 	if err != nil {
 		return 0, s.fail(err)
@@ -99,10 +102,16 @@ func (s *Session) computeStep(step Step, read Row) (all protocol.Vector, do prot
 		}
 		do = s.decide(all, protocol.Step{Number: step.Number + 1})
 		// A flipped bit may be the cause of a non-finite value.
-		if s.verifier == nil || !do.Repair && do.Apply {
+		if s.verifier.state == nil || !do.Repair && do.Apply {
 			return all, do, nil
 		}
-		repaired, err := s.repair()
+		if err := s.st.placement.MoveToHost(); err != nil {
+			return all, do, err
+		}
+		repaired, err := s.verifier.check()
+		if err == nil {
+			err = s.st.placement.MoveToDevice()
+		}
 		if err != nil || !repaired && !do.Repair {
 			return all, do, err
 		}

@@ -120,7 +120,7 @@ func TestAMomentOfLoadMakesNoLinkSlow(t *testing.T) {
 			st := &State{Model: newRegression(5, 8, 1), Optimizer: &heavyBall{}, Rate: Constant(1e-5)}
 			return r.Run(st, func(_ context.Context, s *Session) error {
 				until.CompareAndSwap(0, -1)
-				return s.checkLinks()
+				return s.net.checkLinks()
 			})
 		}, nil)
 		if len(errs) > 0 || len(c.said) > 0 || until.Load() <= 0 {

@@ -134,7 +134,7 @@ type State struct {
 	shares     *input.Shares  // from the last session
 	noticed    bool           // the model's Notice was logged
 	data       *dataRecord    // fingerprint of the training data; nil if it was not checked
-	written    []bool         // sumVerifier.written, preserved across generations
+	written    []bool         // sumReplica.written, preserved across generations
 	placement  *gradsync.Placement
 	copies     *[2]shardstore.Gathered // on rank 0 of a partitioned model: the trained and the chosen weights
 	peerAccess bool                    // GPUs may sum gradients by peer access; same on all ranks

@@ -207,7 +207,7 @@ func renamed(prefix string, tensors []Tensor) []Tensor {
 }
 
 // layout describes everything that must match between ranks, with one tensor or group of settings per line. Ranks at
-// different coordinates have different tensors, which they compare later (see Session.exchangeModules).
+// different coordinates have different tensors, which they compare later (see recovery.exchangeModules).
 func (st *State) layout() string {
 	var b strings.Builder
 	tensors := st.all

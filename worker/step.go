@@ -94,7 +94,7 @@ func (s *Session) newStepper() (x *stepper, err error) {
 		x.absorb = func() { o.Absorb(x.reducer.Stats(), x.step.Weight) }
 	}
 	config := gradsync.Config{
-		Comm: x.groups.Data, Lanes: lanes, Layout: layout, Sparse: sparseParams(st.Model), Limits: s.limits(), Memory: s.p.buckets,
+		Comm: x.groups.Data, Lanes: lanes, Layout: layout, Sparse: sparseParams(st.Model), Limits: s.net.bucketLimits(), Memory: s.p.buckets,
 		Placement: st.placement, PeerAccess: st.peerAccess, NeedsNorm: st.ClipNorm != 0, Timer: &x.timings, Activity: x.doing,
 	}
 	if binder, ok := st.Model.(GradientBinder); ok && st.microBatches == 1 && !st.ShardParameters {

@@ -15,17 +15,15 @@ import (
 // vote returns this rank's contribution to the control vector of the current step.
 func (s *Session) vote() protocol.Vector {
 	s.p.doing.Set(steptime.Works)
-	v := protocol.Vote{Rank: s.rank, Generation: s.gen.ID, Stop: s.p.stopping(), LinksDue: s.watch.Due(), Fixed: s.p.fixed}
+	v := protocol.Vote{Rank: s.rank, Generation: s.gen.ID, Stop: s.p.stopping(), LinksDue: s.net.watch.Due(), Fixed: s.p.fixed}
 	select {
-	case <-s.planned:
+	case <-s.resizer.planned:
 		v.Generation++
 	default:
 	}
-	v.Checkpoint, v.Writing = s.markSaving()
-	if s.verifier != nil {
-		v.Hash = s.verifier.hash(s.st.step)
-	} else if s.sumVerifier != nil {
-		v.Hash = s.sumVerifier.hash
+	v.Checkpoint, v.Writing = s.saving.vote()
+	if s.verifier.state != nil {
+		v.Hash = s.verifier.state.hash(s.st.step)
 	}
 	return v.Vector()
 }
@@ -41,12 +39,12 @@ func (s *Session) decide(all protocol.Vector, step protocol.Step) protocol.Actio
 func (s *Session) concludeStep(do protocol.Actions, r control.Report, timings *steptime.Timer) error {
 	if s.at.Resumes != protocol.Overtaken { // only a step shows that a program without a Model trains
 		s.at.Resumes = protocol.Overtaken
-		s.warnOfUnusedGPU()
+		s.preflight.warnOfUnusedGPU()
 	}
-	err := s.checkpoint(do)
+	err := s.saving.afterStep(do)
 	timings.Record(steptime.Save)
-	s.watch.Step(timings.Blocked())
-	s.hold(r, timings)
+	s.net.watch.Step(timings.Blocked())
+	s.reporter.queue(r, timings)
 	if err != nil {
 		return s.fail(err)
 	}
@@ -55,7 +53,7 @@ func (s *Session) concludeStep(do protocol.Actions, r control.Report, timings *s
 	case protocol.Stop:
 		s.fail(ErrStopped)
 	case protocol.MeasureLinks:
-		if err := s.checkLinks(); err != nil {
+		if err := s.net.checkLinks(); err != nil {
 			s.fail(err)
 		}
 	}
@@ -70,7 +68,7 @@ func (s *Session) leaveIfDue() error {
 	case s.at.Next == protocol.Pause:
 		s.fail(s.pause())
 	case s.at.Next == protocol.Resize:
-		err := s.shrinksTooFar()
+		err := s.resizer.checkNewSize()
 		s.at.Left = err == nil
 		s.fail(cmp.Or(err, errPlanned))
 	case s.p.links.Outdated():

@@ -44,7 +44,7 @@ func (s *Session) Sum(vectors []kernels.Vector, apply func() Progress) error {
 	if s.st.Model != nil || s.st.Foreign != nil {
 		return s.fail(errors.New("Sum needs a State without a Model: Train and Sum count the same steps"))
 	}
-	s.release()
+	s.reporter.flush()
 	if s.atMaxSteps() {
 		return s.fail(s.pause())
 	}
@@ -59,19 +59,19 @@ func (s *Session) Sum(vectors []kernels.Vector, apply func() Progress) error {
 	do := s.decide(all, protocol.Step{Number: s.st.step + 1})
 	s.st.kept = s.st.kept.including(s.asked)
 	s.applying = true
-	progress := s.sumVerifier.watch(s.st, do, apply)
+	progress := s.sumReplica.watch(do, apply)
 	s.applying = false
 	s.st.step++
 	s.p.at.Store(int64(s.jobStep()))
 	s.ownTimings.Record(steptime.Optimizer)
 
-	err := s.verifySum()
+	err := s.sumReplica.checkIfDue(&s.verifier)
 	if err == nil && s.at.Resumes != protocol.Overtaken { // the first step of this generation
-		err = s.beginSaving()
+		err = s.saving.begin()
 	}
 	r := progress.report(s.st.step)
 	if err != nil {
-		s.hold(r, &s.ownTimings)
+		s.reporter.queue(r, &s.ownTimings)
 		return s.fail(err)
 	}
 	return cmp.Or(s.concludeStep(do, r, &s.ownTimings), s.leaveIfDue())

@@ -64,7 +64,7 @@ func TestStepTimings(t *testing.T) {
 					walls[s.Rank()] = float64(time.Since(began)) / 1e6
 					lapse(ms, nil)
 				}
-				s.release() // send the last report, as returning from this function would
+				s.reporter.flush() // send the last report, as returning from this function would
 				heard[s.Rank()] = reports
 				return nil
 			})

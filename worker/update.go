@@ -3,13 +3,10 @@ package worker
 import (
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/gorun-ml/gorun/kernels"
-	"github.com/gorun-ml/gorun/worker/internal/mesh"
 	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
-	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
 // An update holds the learning rate and the other values that are needed to apply a step's summed gradients. Each
@@ -189,28 +186,6 @@ func (x *stepper) publish() error {
 	return nil
 }
 
-// checkMatrices warns if an optimizer such as Muon has found no hidden matrix.
-func (s *Session) checkMatrices() {
-	found := slices.ContainsFunc(s.st.store.Layout.Modules, func(m mesh.Module) bool { return m.HasMatrices() })
-	if !found && s.st.step == 0 && tensor.MatricesOf(s.st.Optimizer) != nil {
-		s.Log("warning: Muon has found no hidden matrix in the model, so AdamW updates all parameters: set Muon.Hidden, or use optimizer.AdamW")
-	}
-}
-
-// checkRate reports an invalid initial learning rate, which would otherwise show only in later steps.
-func (s *Session) checkRate() error {
-	if s.st.step > 0 {
-		return nil
-	}
-	switch rate := s.st.Rate.at(0, float64(s.replicas())); {
-	case math.IsNaN(rate) || math.IsInf(rate, 0):
-		return BadInput(fmt.Errorf("the learning rate is %v: want a number above 0, such as 0.01", rate))
-	case rate < 0:
-		s.Log("warning: the learning rate is %v: a negative rate increases the loss", rate)
-	}
-	return nil
-}
-
 // updateAverage updates the exponential moving average of the weights (State.Average) after a step. It skips the
 // weights that are in the host's shared memory.
 func (st *State) updateAverage() error {
@@ -270,27 +245,4 @@ func (s *Session) chosen() shardstore.Version {
 // validation result.
 func (st *State) weights(v shardstore.Version) []Tensor {
 	return [...][]Tensor{shardstore.Trained: st.model, shardstore.Average: st.average, shardstore.Best: st.best}[v]
-}
-
-// substitute makes the model compute with the averaged or the best weights, and returns a function that undoes this.
-func (s *Session) substitute(v shardstore.Version) (undo func() error, err error) {
-	st := s.st
-	show := func(shown shardstore.Version) error {
-		for i, t := range st.weights(v) {
-			if st.host == nil || i >= st.store.Module().Params {
-				shardstore.Swap(t.Data.Bytes, st.model[i].Data.Bytes)
-			}
-		}
-		if s.parallel.fsdp != nil {
-			s.parallel.fsdp.Version = shown
-		}
-		if st.host != nil {
-			return st.host.Show(shown)
-		}
-		return nil
-	}
-	if err := st.placement.MoveToHost(); err != nil {
-		return func() error { return nil }, err
-	}
-	return func() error { return show(shardstore.Trained) }, show(v)
 }

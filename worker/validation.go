@@ -229,11 +229,11 @@ func (s *Session) scheduleValidation() {
 }
 
 // validate runs the pending validation. It is collective.
-func (s *Session) validate() error {
-	r := s.st.record
-	_, hasLoss := s.st.Model.(Scorer)
-	values, err := s.means(evalPass{
-		samples: r.Data.Len(), read: r.Data.Row, weights: s.st.evaluated(), losses: hasLoss, values: len(r.names), target: r.target,
+func (e *evaluator) validate() error {
+	r := e.st.record
+	_, hasLoss := e.st.Model.(Scorer)
+	values, err := e.computeMeans(evalPass{
+		samples: r.Data.Len(), read: r.Data.Row, weights: e.st.evaluated(), losses: hasLoss, values: len(r.names), target: r.target,
 		targetsOnly: r.Target == "" && r.Metrics.onlyAccuracy(),
 		add: func(sums weightedSums, of scored) {
 			for i, name := range r.names {
@@ -250,15 +250,15 @@ func (s *Session) validate() error {
 		return fmt.Errorf("validating: %w", err)
 	}
 	for i, name := range r.names {
-		s.note(name, values[i])
+		e.reporter.addMetric(name, values[i])
 	}
-	return s.conclude(values)
+	return e.recordValidation(values)
 }
 
-// conclude records the metric values of a validation. It keeps the weights if they are the best so far, and logs an
-// early stop or a reduced learning rate.
-func (s *Session) conclude(values []float64) error {
-	st, r := s.st, s.st.record
+// recordValidation records the metric values of a validation. It keeps the weights if they are the best so far, and
+// logs an early stop or a reduced learning rate.
+func (e *evaluator) recordValidation(values []float64) error {
+	st, r := e.st, e.st.record
 	factor := r.factor()
 	// Shared weights are kept first, so that a new best result is never recorded without them.
 	if st.host != nil && r.KeepBest && r.improves(values) {
@@ -267,19 +267,19 @@ func (s *Session) conclude(values []float64) error {
 		}
 	}
 	r.absorb(values)
-	s.logValidation(factor)
+	e.reporter.logValidation(factor)
 	return cmp.Or(st.keepIfBest(), st.host.Interrupted())
 }
 
 // logValidation logs an early stop or a learning rate reduction, if the last validation caused one. The argument
 // before is the learning rate multiplier from before that validation.
-func (s *Session) logValidation(before float64) {
-	r := s.st.record
+func (r *reporter) logValidation(before float64) {
+	record := r.st.record
 	switch {
-	case r.stoppedEarly():
-		s.Log("stopping early after step %d: %s", s.st.step, r.peak())
-	case r.factor() != before:
-		s.Log("%s: the learning rate falls to %.3g of the schedule's", r.peak(), r.factor())
+	case record.stoppedEarly():
+		r.log("stopping early after step %d: %s", r.st.step, record.peak())
+	case record.factor() != before:
+		r.log("%s: the learning rate falls to %.3g of the schedule's", record.peak(), record.factor())
 	}
 }
 
@@ -289,11 +289,11 @@ func (s *Session) resumeValidation() error {
 	if !s.st.record.pending() {
 		return nil
 	}
-	if err := s.validate(); err != nil {
+	if err := s.evaluator.validate(); err != nil {
 		return err
 	}
 	if s.stepper != nil {
-		s.hold(s.stepReport(Step{Number: s.st.step - 1, Epoch: s.st.after.epoch, Weight: s.st.after.weight}, s.st.after.loss, false), &s.stepper.timings)
+		s.reporter.queue(s.stepReport(Step{Number: s.st.step - 1, Epoch: s.st.after.epoch, Weight: s.st.after.weight}, s.st.after.loss, false), &s.stepper.timings)
 	}
 	return nil
 }

@@ -6,11 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gorun-ml/gorun/kernels"
-	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 	"github.com/gorun-ml/gorun/worker/internal/mesh"
 	"github.com/gorun-ml/gorun/worker/internal/shardstore"
-	"github.com/gorun-ml/gorun/worker/internal/steptime"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
@@ -18,62 +15,50 @@ import (
 // repaired.
 const maxRepairs = 3
 
-// A stateVerifier detects ranks whose parameters or optimizer state have diverged, for example through a bit flip
-// or a faulty CPU. In each step, all ranks hash the same slice of their state, and compare the hashes through the
-// control vector. The slice advances from step to step:
-//
-//	step     0      1      2      3   |  4 …
-//	state [ w1   |  w1 b1| w2    | velocity ]  with every = 4
-//
-// Each step therefore costs the same, and the whole state is compared once in each period of v.every steps.
-// State.Extra is not compared, because it may legitimately differ between ranks. Programs without a model use a
-// sumVerifier instead.
-type stateVerifier struct {
-	tensors []Tensor // parameters, then the optimizer's
-	at      *gradsync.Placement
-	bytes   int
-	every   int
+// A replica is a rank's copy of the state that must be identical on its data-parallel peers: a model, the state of
+// Session.Sum, or a Replicated snapshot.
+type replica interface {
+	// hash returns the hash for the control vector, after the given number of steps.
+	hash(step int) int64
+	// checksums returns the tensors, and a checksum of each.
+	checksums() ([]Tensor, []int64)
+	// triage returns the mismatches to repair from the majority, or an error that ends the session. It is collective.
+	triage(v *verifier, found []mismatch) ([]mismatch, error)
+	// repaired is called after at least one mismatch was repaired.
+	repaired(v *verifier, fixed []mismatch) error
 }
 
-// newStateVerifier returns a verifier that compares st between ranks at the given interval in steps. It returns
-// nil if verification is off or no two ranks hold the same state.
-func newStateVerifier(st *State, every, size int) *stateVerifier {
-	if every == 0 || size == 1 || size == st.coordinates() {
-		return nil
-	}
-	own := renamed(extraPrefix, st.Extra)
-	v := &stateVerifier{at: st.placement, every: every, tensors: slices.DeleteFunc(slices.Clone(st.all), func(t Tensor) bool {
-		return slices.ContainsFunc(own, func(o Tensor) bool { return o.Name == t.Name })
-	})}
-	for _, t := range v.tensors {
-		v.bytes += len(t.Data.Bytes)
-	}
-	return v
+// A verifier finds and repairs ranks whose state has diverged.
+type verifier struct {
+	*rankGroup
+	st       *State
+	parallel *parallelism
+	state    replica // nil if nothing is compared
 }
 
-// hash returns the hash of the slice of the state that is checked in step.
-func (v *stateVerifier) hash(step int) int64 {
-	part := step % v.every
-	lo, hi := v.bytes*part/v.every, v.bytes*(part+1)/v.every
-	var sum uint32
-	for _, t := range v.tensors {
-		if hi <= 0 {
-			break
-		}
-		n := len(t.Data.Bytes)
-		if lo < n {
-			v.at.DownloadRange(tensor.Tensor(t), max(lo, 0), min(hi, n))
-			sum = kernels.CRC32C(sum, t.Data.Bytes[max(lo, 0):min(hi, n)])
-		}
-		lo, hi = lo-n, hi-n
+// check compares the whole state of all ranks, and overwrites the minority's tensors with the majority's. It reports
+// whether it has repaired anything. The state must be in host memory. It is collective.
+func (v *verifier) check() (repaired bool, err error) {
+	tensors, sums := v.state.checksums()
+	defer v.waiting(false)
+	found, err := v.findMismatches(tensors, sums)
+	if err == nil {
+		found, err = v.state.triage(v, found)
 	}
-	return int64(sum)
+	if err != nil || len(found) == 0 {
+		return false, err
+	}
+	v.waiting(true)
+	if err := v.replaceMinority(found, tensors); err != nil {
+		return false, err
+	}
+	return true, v.state.repaired(v, found)
 }
 
 // A mismatch is a tensor that differs between ranks.
 type mismatch struct {
 	tensor int
-	name   string  // set by Session.splits
+	name   string  // set by verifier.findMismatches
 	groups [][]int // ranks with equal values, largest group first
 }
 
@@ -92,7 +77,7 @@ func (s mismatch) odd() []int { return slices.Concat(s.groups[1:]...) }
 
 // compare finds the tensors that differ. sums holds the checksums of rank 0's tensors, then rank 1's, and so on.
 func compare(sums []int64, size int) []mismatch {
-	var splits []mismatch
+	var found []mismatch
 	tensors := len(sums) / size
 	for t := range tensors {
 		var groups [][]int
@@ -109,77 +94,42 @@ func compare(sums []int64, size int) []mismatch {
 		}
 		if len(groups) > 1 {
 			slices.SortStableFunc(groups, func(a, b []int) int { return len(b) - len(a) })
-			splits = append(splits, mismatch{tensor: t, groups: groups})
+			found = append(found, mismatch{tensor: t, groups: groups})
 		}
 	}
-	return splits
-}
-
-// repair compares the state of all ranks, and overwrites the minority's tensors with the majority's. It reads the
-// state once. It is collective.
-func (s *Session) repair() (mended bool, err error) {
-	v := s.verifier
-	if err := s.st.placement.MoveToHost(); err != nil { // repairs happen in host memory
-		return false, err
-	}
-	defer func() { // the step is then recomputed on the device
-		if err == nil {
-			err = s.st.placement.MoveToDevice()
-		}
-	}()
-	s.p.doing.Set(steptime.Waits)
-	defer s.p.doing.Set(steptime.Works)
-	splits, err := s.splits()
-	if err == nil {
-		splits, err = s.outvote(splits)
-	}
-	if err != nil {
-		return false, err
-	}
-	for _, x := range splits {
-		if _, ok := x.from(); !ok {
-			return false, s.undecided(x)
-		}
-	}
-	if err := s.replaceMinority(splits, v.tensors); err != nil {
-		return false, err
-	}
-	if len(splits) > 0 {
-		s.Log("warning: before step %d, %s: repaired from the other ranks; if this recurs, test that host's memory", s.st.step+1, s.difference(splits))
-	}
-	return len(splits) > 0, nil
+	return found
 }
 
 // replaceMinority overwrites each mismatched tensor on the ranks in the minority with the majority's values. It is
 // collective.
-func (s *Session) replaceMinority(splits []mismatch, tensors []Tensor) error {
-	for _, x := range splits {
-		if slices.Contains(x.odd(), s.rank) {
-			s.st.ready, s.st.torn = false, true // in case the source rank is lost during the copy
+func (v *verifier) replaceMinority(found []mismatch, tensors []Tensor) error {
+	for _, x := range found {
+		if slices.Contains(x.odd(), v.rank) {
+			v.st.ready, v.st.torn = false, true // in case the source rank is lost during the copy
 		}
 	}
-	for _, x := range splits {
+	for _, x := range found {
 		from, _ := x.from()
-		if s.rank == from || slices.Contains(x.odd(), s.rank) {
-			if err := shardstore.BroadcastAmong(s.comm, from, x.odd(), internalTensors(tensors[x.tensor:][:1]), s.progressed); err != nil {
+		if v.rank == from || slices.Contains(x.odd(), v.rank) {
+			if err := shardstore.BroadcastAmong(v.comm, from, x.odd(), internalTensors(tensors[x.tensor:][:1]), v.progressed); err != nil {
 				return fmt.Errorf("state %w", err)
 			}
 		}
 	}
-	s.st.ready, s.st.torn = true, false
+	v.st.ready, v.st.torn = true, false
 	return nil
 }
 
-// alike returns the groups of ranks that must have identical state. Each group consists of the data-parallel peers
+// peerGroups returns the groups of ranks that must have identical state. Each group consists of the data-parallel peers
 // that hold the same tensor-parallel shard and pipeline stage.
-func (s *Session) alike() [][]int {
-	m := s.parallel.mesh
+func (v *verifier) peerGroups() [][]int {
+	m := v.parallel.mesh
 	if m == nil {
-		return [][]int{allRanks(s.size)}
+		return [][]int{allRanks(v.size)}
 	}
 	groups := make([][]int, m.Size())
 	for rank, at := range m.Positions {
-		if s.st.compared(m, rank) {
+		if v.st.compared(m, rank) {
 			groups[at.Coordinate] = append(groups[at.Coordinate], rank)
 		}
 	}
@@ -193,22 +143,19 @@ func (st *State) compared(m *mesh.Mesh, rank int) bool {
 	return !m.Spare(rank) || !st.store.Layout.Rule.Sharded()
 }
 
-// splits compares checksums of all tensors between the ranks that must have identical state, and returns the
+// findMismatches compares checksums of all tensors between the ranks that must have identical state, and returns the
 // tensors that differ, on all ranks. It is collective.
-func (s *Session) splits() (splits []mismatch, err error) {
-	lengths := []int64{int64(len(s.verifier.tensors))} // they differ between coordinates
-	if err := s.comm.AllReduce(kernels.Of(lengths), kernels.Max); err != nil {
+func (v *verifier) findMismatches(tensors []Tensor, own []int64) (found []mismatch, err error) {
+	lengths, err := gatherAll(v.rankGroup, []int64{int64(len(own))}) // they differ between coordinates
+	if err != nil {
 		return nil, err
 	}
-	most := int(lengths[0])
-	own, all := make([]int64, most), make([]int64, most*s.size)
-	for i, t := range s.verifier.tensors {
-		own[i] = int64(kernels.CRC32C(0, t.Data.Bytes))
-	}
-	if err := s.comm.AllGather(kernels.Of(all), kernels.Of(own)); err != nil {
+	most := int(slices.Max(lengths))
+	all, err := gatherAll(v.rankGroup, slices.Concat(own, make([]int64, most-len(own))))
+	if err != nil {
 		return nil, err
 	}
-	for _, ranks := range s.alike() {
+	for _, ranks := range v.peerGroups() {
 		var sums []int64
 		for _, r := range ranks {
 			sums = append(sums, all[r*most:][:most]...)
@@ -219,16 +166,16 @@ func (s *Session) splits() (splits []mismatch, err error) {
 					g[i] = ranks[g[i]]
 				}
 			}
-			if x.groups[0][0] == s.rank {
-				x.name = s.verifier.tensors[x.tensor].Name
+			if x.groups[0][0] == v.rank {
+				x.name = tensors[x.tensor].Name
 			}
-			if x.name, err = broadcastText(s.comm, x.name, x.groups[0][0]); err != nil {
+			if x.name, err = broadcastText(v.comm, x.name, x.groups[0][0]); err != nil {
 				return nil, err
 			}
-			splits = append(splits, x)
+			found = append(found, x)
 		}
 	}
-	return splits, nil
+	return found, nil
 }
 
 // outvote resolves mismatches in tensors that the ranks of a host share, by a majority vote with one vote per host.
@@ -236,15 +183,15 @@ func (s *Session) splits() (splits []mismatch, err error) {
 //
 // Hosts in the minority discard their state and receive a new copy in the next generation. They do not repair it in
 // place, because such a repair could be left half done.
-func (s *Session) outvote(splits []mismatch) (others []mismatch, err error) {
-	if s.st.host == nil {
-		return splits, nil
+func (v *verifier) outvote(found []mismatch, tensors []Tensor) (others []mismatch, err error) {
+	if v.st.host == nil {
+		return found, nil
 	}
 	var lost []mismatch
-	world := s.comm.World()
+	world := v.comm.World()
 	hosts := world.ByHost()
-	for _, x := range splits {
-		if !s.st.host.Shares(tensor.Tensor(s.verifier.tensors[x.tensor])) {
+	for _, x := range found {
+		if !v.st.host.Shares(tensor.Tensor(tensors[x.tensor])) {
 			others = append(others, x)
 			continue
 		}
@@ -254,7 +201,7 @@ func (s *Session) outvote(splits []mismatch) (others []mismatch, err error) {
 		x.groups = slices.DeleteFunc(x.groups, func(g []int) bool { return len(g) == 0 })
 		slices.SortStableFunc(x.groups, func(a, b []int) int { return len(b) - len(a) })
 		if _, ok := x.from(); !ok {
-			return nil, s.undecided(x)
+			return nil, v.undecided(x)
 		}
 		if len(x.groups) > 1 {
 			lost = append(lost, x)
@@ -264,35 +211,29 @@ func (s *Session) outvote(splits []mismatch) (others []mismatch, err error) {
 		return others, nil
 	}
 	for _, x := range lost {
-		if slices.Contains(x.odd(), hosts[world.Hosts[s.rank]][0]) {
-			s.st.ready, s.st.torn = false, true
+		if slices.Contains(x.odd(), hosts[world.Hosts[v.rank]][0]) {
+			v.st.ready, v.st.torn = false, true
 		}
 	}
 	return nil, restartError{fmt.Sprintf("before step %d, %s: that host copies the state from the other hosts; if this recurs, test its memory",
-		s.st.step+1, s.difference(lost))}
+		v.st.step+1, v.difference(lost))}
 }
 
 // difference describes which ranks and tensors differed.
-func (s *Session) difference(splits []mismatch) string {
-	var who []int
-	for _, x := range splits {
-		who = append(who, x.odd()...)
-	}
-	slices.Sort(who)
-	who = slices.Compact(who)
+func (v *verifier) difference(found []mismatch) string {
 	var names []string
-	for _, r := range who {
-		names = append(names, fmt.Sprintf("rank %d (host %s)", r, s.gen.Members[r].Host))
+	for _, r := range minorityRanks(found) {
+		names = append(names, fmt.Sprintf("rank %d (host %s)", r, v.gen.Members[r].Host))
 	}
-	what := splits[0].name
-	if more := len(splits) - 1; more > 0 {
+	what := found[0].name
+	if more := len(found) - 1; more > 0 {
 		what += fmt.Sprintf(" and %d more tensors", more)
 	}
 	return strings.Join(names, ", ") + " had different values in " + what
 }
 
 // undecided returns the fatal error for a tensor that differs between ranks when no value has a majority.
-func (s *Session) undecided(x mismatch) error {
+func (v *verifier) undecided(x mismatch) error {
 	var groups []string
 	for _, g := range x.groups {
 		var ranks []string
@@ -303,5 +244,15 @@ func (s *Session) undecided(x mismatch) error {
 	}
 	return diverged{disagreement{x.odd()[0], fmt.Errorf("before step %d, %s differs between ranks %s, and there is no majority: "+
 		"test the memory of their hosts, and resume from a checkpoint",
-		s.st.step+1, x.name, strings.Join(groups, " and "))}}
+		v.st.step+1, x.name, strings.Join(groups, " and "))}}
+}
+
+// minorityRanks returns the ranks that differ from the majority in any tensor, in ascending order.
+func minorityRanks(found []mismatch) []int {
+	var who []int
+	for _, x := range found {
+		who = append(who, x.odd()...)
+	}
+	slices.Sort(who)
+	return slices.Compact(who)
 }

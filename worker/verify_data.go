@@ -9,6 +9,8 @@ import (
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/internal/fingerprint"
+	"github.com/gorun-ml/gorun/worker/internal/input"
+	"github.com/gorun-ml/gorun/worker/internal/protocol"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -45,83 +47,78 @@ func (st *State) restoreData(notes map[string]string) error {
 	return json.Unmarshal([]byte(text), st.data)
 }
 
-// checkData rejects a job whose ranks read different data, or whose data differs from that of the checkpoint it
+// A dataChecker compares the data of one loop between ranks, and with a checkpoint.
+type dataChecker struct {
+	*rankGroup
+	p    *process
+	st   *State
+	feed *input.Feed
+	at   protocol.Position
+}
+
+// check rejects a job whose ranks read different data, or whose data differs from that of the checkpoint it
 // resumes from. read is the reader passed to Train, or nil to use the sampler's Data. It is collective.
 //
 // It runs in the first step of each loop in each generation, before that step is applied. The step reads its own
 // samples first, so that a reader that iterates over a preloaded batch is not disturbed.
-func (s *Session) checkData(step Step, read Row) error {
-	if s.dataChecked == s.at.Loops {
+func (c *dataChecker) check(step Step, read Row) error {
+	inputs := len(c.feed.Names())
+	if c.st.SkipDataCheck || c.p.guards.VerifyEvery == 0 || inputs == 0 || c.size == 1 && c.p.saves.Dir == "" {
+		c.st.data = nil
 		return nil
 	}
-	s.dataChecked = s.at.Loops
-	inputs := len(s.stepper.feed.Names())
-	if s.st.SkipDataCheck || s.p.guards.VerifyEvery == 0 || inputs == 0 || s.size == 1 && s.p.saves.Dir == "" {
-		s.st.data = nil
-		return nil
-	}
-	defer s.stepper.timings.Record(steptime.Other)
-	if err := s.compareSettings(); err != nil {
+	if err := c.compareSettings(); err != nil {
 		return err
 	}
 	fixed := read == nil
 	if fixed {
-		read = s.st.batches.Data.Row
+		read = c.st.batches.Data.Row
 	}
-	train := s.probe(read, s.shares.Samples)
+	train := c.probe(read, c.st.shares.Samples)
 	if !fixed {
 		train.ForgetDefaults(step.Samples)
 	}
-	if err := s.compareRanks(train, read, "training"); err != nil {
+	if err := c.compareRanks(train, read, "training"); err != nil {
 		return err
 	}
-	if r := s.st.record; r != nil && s.size > 1 {
-		if err := s.compareRanks(s.probe(r.Data.Row, r.Data.Len()), r.Data.Row, "validation"); err != nil {
+	if r := c.st.record; r != nil && c.size > 1 {
+		if err := c.compareRanks(c.probe(r.Data.Row, r.Data.Len()), r.Data.Row, "validation"); err != nil {
 			return err
 		}
 	}
-	if s.p.saves.Dir == "" {
+	if c.p.saves.Dir == "" {
 		return nil
 	}
-	if err := s.compareCheckpoint(train, read, fixed); err != nil {
+	if err := c.compareCheckpoint(train, read, fixed); err != nil {
 		return err
 	}
-	s.st.data = &dataRecord{Series: s.at.Series, Loop: s.at.Loops, Digests: kernels.Of([]float32(train.Fingerprint())).Bytes}
+	c.st.data = &dataRecord{Series: c.at.Series, Loop: c.at.Loops, Digests: kernels.Of([]float32(train.Fingerprint())).Bytes}
 	return nil
 }
 
 // probe computes this rank's fingerprint of a data set.
-func (s *Session) probe(read Row, samples int) *fingerprint.Prober {
-	p := fingerprint.NewProber(samples, s.stepper.feed.Widths())
-	p.ReadAll(read, func() { s.p.doing.Set(steptime.Works) })
+func (c *dataChecker) probe(read Row, samples int) *fingerprint.Prober {
+	p := fingerprint.NewProber(samples, c.feed.Widths())
+	p.ReadAll(read, func() { c.doing.Set(steptime.Works) })
 	return p
-}
-
-// gatherAll all-gathers own, which must have the same length on every rank. It is collective.
-func gatherAll[T int64 | float32](s *Session, own []T) ([]T, error) {
-	s.Waiting(true)
-	defer s.Waiting(false)
-	all := make([]T, len(own)*s.size)
-	err := s.comm.AllGather(kernels.Of(all), kernels.Of(own))
-	return all, err
 }
 
 // compareSettings returns an error unless all ranks have the same number of training and validation
 // samples. It warns if their samplers have different seeds. It is collective.
-func (s *Session) compareSettings() error {
+func (c *dataChecker) compareSettings() error {
 	const training, validation, seed = 0, 1, 2
-	own := []int64{training: int64(s.shares.Samples), seed: int64(s.shares.Seed)}
-	if r := s.st.record; r != nil {
+	own := []int64{training: int64(c.st.shares.Samples), seed: int64(c.st.shares.Seed)}
+	if r := c.st.record; r != nil {
 		own[validation] = int64(r.Data.Len())
 	}
-	all, err := gatherAll(s, own)
+	all, err := gatherAll(c.rankGroup, own)
 	if err != nil {
 		return err
 	}
-	for _, x := range compare(all, s.size) {
+	for _, x := range compare(all, c.size) {
 		a, b := x.groups[0][0], x.groups[1][0]
 		if x.tensor == seed {
-			s.Log("warning: ranks %d and %d have different values of Sampler.Seed, "+
+			c.log("warning: ranks %d and %d have different values of Sampler.Seed, "+
 				"so an epoch repeats some samples and misses others", a, b)
 			continue
 		}
@@ -138,28 +135,28 @@ func differentData(rank int, detail string) error {
 }
 
 // compareRanks returns an error if the ranks' fingerprints differ. It is collective.
-func (s *Session) compareRanks(p *fingerprint.Prober, read Row, set string) error {
-	d, err := s.confirmedDifference(p, read, func(all []fingerprint.Fingerprint) []fingerprint.Fingerprint { return all })
+func (c *dataChecker) compareRanks(p *fingerprint.Prober, read Row, set string) error {
+	d, err := c.confirmedDifference(p, read, func(all []fingerprint.Fingerprint) []fingerprint.Fingerprint { return all })
 	if d == nil {
 		return err
 	}
 	odd := d.Others[0]
-	if len(d.Others) > s.size/2 {
+	if len(d.Others) > c.size/2 {
 		odd = d.Reference
 	}
 	return differentData(odd, fmt.Sprintf("input %s of %s sample %d differs between rank %d and %s; %s",
-		s.stepper.feed.Names()[d.Input], set, p.Sample(d.Probe), d.Reference, listRanks(d.Others), dataCauses))
+		c.feed.Names()[d.Input], set, p.Sample(d.Probe), d.Reference, listRanks(d.Others), dataCauses))
 }
 
 // confirmedDifference gathers the ranks' data fingerprints and looks for a difference. The function pick receives
 // the gathered fingerprints, and returns the list to compare. A difference is returned only if it persists after
 // the sample has been read again. It is collective.
-func (s *Session) confirmedDifference(p *fingerprint.Prober, read Row,
+func (c *dataChecker) confirmedDifference(p *fingerprint.Prober, read Row,
 	pick func(ranks []fingerprint.Fingerprint) []fingerprint.Fingerprint,
 ) (*fingerprint.Difference, error) {
 	var suspected *fingerprint.Difference
 	for { // each round either confirms a difference or removes it
-		flat, err := gatherAll(s, []float32(p.Fingerprint()))
+		flat, err := gatherAll(c.rankGroup, []float32(p.Fingerprint()))
 		if err != nil {
 			return nil, err
 		}
@@ -178,29 +175,29 @@ func (s *Session) confirmedDifference(p *fingerprint.Prober, read Row,
 // The argument fixed is true if the samples come from Sampler.Data. A difference is an error only in that case, and
 // only in the loop over Steps that saved the checkpoint. Otherwise it is a warning, because a reader that is passed
 // to Train may depend on the step, and a different loop may use different data.
-func (s *Session) compareCheckpoint(p *fingerprint.Prober, read Row, fixed bool) error {
+func (c *dataChecker) compareCheckpoint(p *fingerprint.Prober, read Row, fixed bool) error {
 	saved := make(fingerprint.Fingerprint, len(p.Fingerprint()))
 	loop := int64(0)
-	if r := s.st.data; r != nil && r.resumed && r.Series == s.at.Series && len(r.Digests) == 4*len(saved) {
+	if r := c.st.data; r != nil && r.resumed && r.Series == c.at.Series && len(r.Digests) == 4*len(saved) {
 		copy(kernels.Of([]float32(saved)).Bytes, r.Digests)
 		loop = int64(r.Loop)
 	}
-	loops, err := gatherAll(s, []int64{loop})
+	loops, err := gatherAll(c.rankGroup, []int64{loop})
 	holder := slices.IndexFunc(loops, func(n int64) bool { return n > 0 }) // only one rank reads a checkpoint
 	if err != nil || holder < 0 {
 		return err
 	}
-	if err := s.comm.Broadcast(kernels.Of([]float32(saved)), holder); err != nil {
+	if err := c.comm.Broadcast(kernels.Of([]float32(saved)), holder); err != nil {
 		return err
 	}
-	d, err := s.confirmedDifference(p, read, func(ranks []fingerprint.Fingerprint) []fingerprint.Fingerprint { return append(ranks, saved) })
+	d, err := c.confirmedDifference(p, read, func(ranks []fingerprint.Fingerprint) []fingerprint.Fingerprint { return append(ranks, saved) })
 	if d == nil {
 		return err
 	}
 	detail := fmt.Sprintf("input %s of training sample %d is not what it was before the checkpoint of step %d; %s",
-		s.stepper.feed.Names()[d.Input], p.Sample(d.Probe), s.jobStep(), dataCauses)
-	if !fixed || loops[holder] != int64(s.at.Loops) {
-		s.Log("warning: %s (ignore this if the samples are meant to change)", detail)
+		c.feed.Names()[d.Input], p.Sample(d.Probe), c.p.jobStep(c.st), dataCauses)
+	if !fixed || loops[holder] != int64(c.at.Loops) {
+		c.log("warning: %s (ignore this if the samples are meant to change)", detail)
 		return nil
 	}
 	return BadInput(disagreement{holder, fmt.Errorf("%s (if the change is intended, resume once with --verify-every 0)", detail)})

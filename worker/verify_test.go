@@ -26,7 +26,7 @@ func TestHashCoversAll(t *testing.T) {
 			st.all = append(st.all, Tensor{Name: fmt.Sprint(i), Data: kernels.Of(data)})
 		}
 		every := 1 + r.IntN(60)
-		v := newStateVerifier(st, every, 2)
+		v := newModelReplica(st, every, 2)
 		before := make([]int64, every)
 		for step := range before {
 			before[step] = v.hash(step)
@@ -177,7 +177,7 @@ func BenchmarkVerify(b *testing.B) {
 	}
 	st := &State{all: append(params, moments...)}
 	b.Run("hash", func(b *testing.B) {
-		v := newStateVerifier(st, control.DefaultVerifyEvery, 2)
+		v := newModelReplica(st, control.DefaultVerifyEvery, 2)
 		step := 0
 		for b.Loop() {
 			v.hash(step)
@@ -199,7 +199,7 @@ func TestTheProgramsOwnTensorsAreNotCompared(t *testing.T) {
 	if err := st.prepare(); err != nil {
 		t.Fatal(err)
 	}
-	compared := newStateVerifier(st, 1, 2).tensors
+	compared := newModelReplica(st, 1, 2).tensors
 	if len(compared) != len(st.all)-1 || slices.ContainsFunc(compared, func(x Tensor) bool { return x.Name == "extra.own" }) {
 		t.Errorf("%d of %d tensors are compared, want all but the program's own", len(compared), len(st.all))
 	}

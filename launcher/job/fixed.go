@@ -32,7 +32,7 @@ func (j *Job) fixed() bool {
 }
 
 // errFixedSize is the error for resizing a job whose program has called Session.FixSize.
-var errFixedSize = errors.New("the program has divided its data among the current ranks: stop the job, and resume it with another -np")
+var errFixedSize = errors.New("the program has divided its data among the current ranks: only a new job can have another -np")
 
 // fixSize keeps the job at its current number of ranks from now on.
 func (j *Job) fixSize() {

@@ -97,6 +97,9 @@ func (l *loop) begin(s session, p progress, gradients []worker.Tensor) error {
 	j, was := l.job, p
 	p.Samples, p.BatchSize, p.Epochs, p.Shards = l.samples, l.batchSize, l.epochs, nil
 	p.Implicit, p.Resumed, p.OwnData = l.kind == implicit, false, j.SkipDataCheck
+	if l.kind == implicit {
+		p.ImplicitRanks = s.Size()
+	}
 	if l.kind == sharded {
 		lengths, err := allGather(s.comm, int64(l.samples))
 		if err != nil {

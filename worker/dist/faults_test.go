@@ -31,7 +31,8 @@ func habits(job *Job, fault func(), save func([]float64)) []float64 {
 	m := newRegression(G.Float64, size, seed, nil)
 	solver := job.Solver(G.NewAdamSolver(G.WithLearnRate(rate)), m.learnables)
 	best, bad, epoch, sum := math.Inf(1), 0, 0, 0.0
-	job.Keep(&sum)
+	bestWeights := [][]float64{make([]float64, 40)} // too large for the history
+	job.Keep(&sum, bestWeights)
 	for ; bad < 2; epoch++ {
 		sum = 0
 		fault()
@@ -54,6 +55,7 @@ func habits(job *Job, fault func(), save func([]float64)) []float64 {
 		fault()
 		if loss := job.Mean("validation", total/n, n); loss < 0.8*best {
 			best, bad = loss, 0
+			copy(bestWeights[0], m.weights())
 			fault()
 			if job.Rank() == 0 && !job.Replaying() {
 				save(m.weights())
@@ -90,7 +92,7 @@ tuning:
 		m.step(solver)
 	}
 	fault()
-	return append(m.weights(), best, rate, float64(epoch), float64(last))
+	return append(m.weights(), bestWeights[0][0], best, rate, float64(epoch), float64(last))
 }
 
 // unevenShards gives rank r a shard of r+1 batches.

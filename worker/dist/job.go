@@ -125,11 +125,15 @@ func (j *Job) Close() {
 
 // meetToClose waits until all ranks have called Close. It is collective.
 func (j *Job) meetToClose(s session) error {
-	if _, err := j.meet(s, signal{call: call{Kind: callClose}}); err != nil || j.abandoned != nil {
+	all, err := j.meet(s, signal{call: call{Kind: callClose}, hash: j.snapshot.hashWeights()})
+	if err != nil || j.abandoned != nil {
 		return cmp.Or(err, j.abandoned)
 	}
 	if p := j.snapshot.progress; p.Step > 0 && p.Updates == 0 && p.Ranks > 1 {
 		return worker.BadInput(errors.New("no gradients were averaged, so each rank has trained a different model: " + useTheSolver))
+	}
+	if !all.sameHash && s.Verifies() { // the steps compare only a slice each
+		return disagreement{errors.New("the ranks have ended with different weights: change weights and solver options in the same way on every rank")}
 	}
 	if j.snapshot.roster.present[0] != 0 {
 		return errRank0Lost

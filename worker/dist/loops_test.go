@@ -337,3 +337,29 @@ func TestUnguardedReplayOnRank0IsReported(t *testing.T) {
 		}
 	}
 }
+
+func TestResumeRefusesWhatItCannotReplay(t *testing.T) {
+	library := func(job *Job, _ int) []float64 { return libraryFit(job, func() {}, nil) }
+	newCall := func(job *Job, _ int) []float64 { return append([]float64{job.Mean("new", 1, 1)}, library(job, 0)...) }
+	for want, next := range map[string]*cluster{"resume with -np 3": ranks(1, library), `job.Mean for "new", but the job did not`: ranks(3, newCall)} {
+		if _, err := resumeAfter(t, 4, ranks(3, library), next).run(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got the error %v, want %q", err, want)
+		}
+	}
+}
+
+func TestDifferentFinalWeightsFailTheJob(t *testing.T) {
+	c := ranks(2, func(job *Job, _ int) []float64 {
+		m := newCounter(job, 2)
+		for i := range job.Batches(2, 1, 1) {
+			m.backward(i)
+			m.solver.Set(G.WithLearnRate(float64(1 + job.Rank())))
+			m.step()
+		}
+		return nil
+	})
+	c.Guards.VerifyEvery = 100
+	if _, err := c.run(); err == nil || !strings.Contains(err.Error(), "ended with different weights") {
+		t.Errorf("got the error %v", err)
+	}
+}

@@ -31,6 +31,9 @@ type loopDetails struct {
 	NoUpdate bool        `json:"no_update,omitempty"` // the loop has not called a solver yet
 	Last     *passRecord `json:"last,omitempty"`      // the last pass, which may belong to the previous loop
 
+	// ImplicitRanks is the world size of the implicit loops so far, or 0. Their number depends on it.
+	ImplicitRanks int `json:"implicit_ranks,omitempty"`
+
 	// A loop that calls no solver and leaves no gradients is an evaluation, and does not count as training epochs.
 	EvalEpochs  int `json:"eval_epochs,omitempty"`  // the epochs of such loops in EpochsBefore
 	EvalSamples int `json:"eval_samples,omitempty"` // Samples of the last such loop, until a loop trains on as many

@@ -2,6 +2,7 @@ package dist
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/gorun-ml/gorun/collective"
@@ -38,6 +39,10 @@ func (sn *snapshot) synchronize(s *worker.Session) (*collective.Comm, error) {
 	oldest, newest := slices.MinFunc(all, compareStatus), slices.MaxFunc(all, compareStatus)
 	if err := sn.copyFrom(c, slices.Index(all, newest), oldest.Snapshot != newest.Snapshot); err != nil {
 		return nil, err
+	}
+	if p := sn.progress; p.Resumed && p.ImplicitRanks != 0 && p.ImplicitRanks != len(all) {
+		return nil, worker.BadInput(fmt.Errorf("the checkpoint is from %d ranks that called solver.Step outside job.Batches, "+
+			"so its position means nothing on %d: resume with -np %[1]d", p.ImplicitRanks, len(all)))
 	}
 	had, working, order := make([]int, len(all)), make([]bool, len(all)), make([]int, len(all))
 	for i, other := range all {

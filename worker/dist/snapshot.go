@@ -148,6 +148,14 @@ func (sn *snapshot) Params() (params []worker.Tensor) {
 	return params
 }
 
+// hashWeights returns a hash of the weights that is not 0.
+func (sn *snapshot) hashWeights() (hash uint32) {
+	for _, t := range sn.Params() {
+		hash = kernels.CRC32C(hash, t.Data.Bytes)
+	}
+	return hash | 1
+}
+
 // saveEnded writes a checkpoint if the snapshot is at the end of a loop and the job keeps checkpoints. It is
 // collective.
 func (sn *snapshot) saveEnded(s *worker.Session) error {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -44,7 +45,8 @@ type variable struct {
 // update these variables in the same way.
 //
 // A variable is a *G.Node, G.Nodes, []G.ValueGrad or G.Value of float32 or float64, a []float32 or []float64,
-// or a *float32, *float64 or *int. Call Keep outside the loop, in the same order on all ranks.
+// a *float32, *float64, *int or *bool, or a slice of any of these. Its size must not change. Call Keep outside the
+// loop, in the same order on all ranks.
 func (j *Job) Keep(variables ...any) {
 	if j.loop != nil {
 		j.refuse("job.Keep was called inside a loop over job.Batches: call it before the loop")
@@ -82,11 +84,29 @@ func (st *state) register(x any) ([]*variable, error) {
 		data = kernels.Of(unsafe.Slice(x, 1))
 	case *int:
 		data = kernels.Of(unsafe.Slice((*byte)(unsafe.Pointer(x)), unsafe.Sizeof(*x)))
+	case *bool:
+		data = kernels.Of(unsafe.Slice((*byte)(unsafe.Pointer(x)), 1))
+	default:
+		if list := reflect.ValueOf(x); list.Kind() == reflect.Slice && list.Len() > 0 {
+			return st.registerElements(list)
+		}
 	}
 	if data.Len() == 0 {
-		return nil, fmt.Errorf("got a %T that is empty or of the wrong type: want nodes, a tensor, a slice of floats or a pointer to a number", x)
+		return nil, fmt.Errorf("got a %T that is empty or of the wrong type: want nodes, a tensor, a pointer to a number, "+
+			"or a slice of floats (without &) that has its final length", x)
 	}
 	return []*variable{st.add(keptName, []int{data.Len()}, data)}, nil
+}
+
+func (st *state) registerElements(list reflect.Value) (all []*variable, err error) {
+	for i := range list.Len() {
+		registered, err := st.register(list.Index(i).Interface())
+		if err != nil {
+			return nil, fmt.Errorf("element %d of a %v: %w", i, list.Type(), err)
+		}
+		all = append(all, registered...)
+	}
+	return all, nil
 }
 
 func (st *state) registerWeights(weights []G.ValueGrad) (registered []*variable, err error) {

@@ -97,11 +97,15 @@ func (j *Job) Broadcast(pointer any) {
 }
 
 // share returns the result of the collective function f, or its recorded result if this process is replaying. It
-// reports false if there is no record, because the program has changed since its checkpoint.
+// reports false if a discarded repetition of a pass makes a call that the pass did not make.
 func (j *Job) share(c call, f func(session) ([]byte, error)) (data []byte, ok bool) {
 	j.join()
 	if j.replaying() {
-		return takeResult(&j.recorded, c)
+		if data, ok = takeResult(&j.recorded, c); !ok && j.loop == nil {
+			j.refuse("after loop %d, this process %v, but the job did not: resume with the same program and flags, "+
+				"or skip the new call if job.Replaying()", j.loops, c)
+		}
+		return data, ok
 	}
 	r, ok := j.exchange(signal{call: c}, func(s session, _ signals) error {
 		data, err := f(s)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/internal/input"
@@ -88,7 +89,10 @@ func (l *customLoop) broadcastSnapshot(s *Session) error {
 	for _, t := range l.tensors {
 		flat = append(flat, t.Data.Bytes...)
 	}
-	source, _ := s.Source()
+	source, held := s.Source()
+	if held { // leave time for a fault while a new rank has the step count, but no snapshot
+		lapse(l.within("snapshot", 100*time.Millisecond), s.ctx.Done())
+	}
 	if err := s.Comm().Broadcast(kernels.Of(flat), source); err != nil {
 		return err
 	}

@@ -187,6 +187,8 @@ func (s schedule) play(t *testing.T) tallies {
 //	keep waiting for a rank that was replaced           seed 5
 //	adopt the oldest state instead of the newest        seed 316 or 348
 //	keep training past the step of a planned resize     seed 29
+//	the same in Sum                                     seed 26
+//	copy from a rank that has no snapshot yet           seed 5, with EndStep
 func TestSimulatedJobs(t *testing.T) {
 	n := seedCount()
 	if *seeds == 0 && testsize.Small() {

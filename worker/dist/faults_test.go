@@ -145,7 +145,13 @@ func runWithFaults(t *testing.T, program faultyProgram, dir string, inject func(
 				if !resumed {
 					inject(c, job, process)
 				}
-			}, func(weights []float64) { saved.Store(&weights) })
+			}, func(weights []float64) {
+				c.mu.Lock()
+				defer c.mu.Unlock()
+				if c.contexts[process].Err() == nil { // a killed process runs on until its next call
+					saved.Store(&weights)
+				}
+			})
 		}
 		results, err := c.run()
 		if errors.Is(err, worker.ErrStopped) && !resumed {

@@ -26,9 +26,9 @@ func resizeCommand() *cobra.Command {
 		Use: "resize [--join HOST[:PORT],...] JOB N", Short: "Change the number of ranks of a running job",
 		DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
 		Long: `Resize a job to N ranks, starting with its next step, and wait until they are
-training. The program must call worker.Run. The global batch size does not
-change, so training follows the same trajectory. JOB is a name from gorun ps, or
-a prefix of one.`,
+training. With worker.Run, the global batch size does not change, so training
+follows the same trajectory. With package dist, it grows with N. JOB is a name
+from gorun ps, or a prefix of one.`,
 		Example: "  gorun resize 7f3a 8",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 2 {

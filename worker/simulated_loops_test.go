@@ -43,7 +43,7 @@ func (l *customLoop) Held() (int, bool)          { return l.steps, l.held }
 func (l *customLoop) Tensors() ([]Tensor, error) { return l.tensors, nil }
 func (l *customLoop) Params() []Tensor           { return l.model.Params() }
 func (l *customLoop) Drop()                      { l.steps, l.held = 0, false }
-func (l *customLoop) Restore([]Tensor) error { return errors.New("a simulated job has no checkpoints") }
+func (l *customLoop) Restore([]Tensor) error     { return errors.New("a simulated job has no checkpoints") }
 
 func (l *customLoop) Reload() error { return errors.New("the snapshots have diverged") }
 

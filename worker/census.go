@@ -8,11 +8,11 @@ import (
 	"strings"
 
 	"github.com/gorun-ml/gorun/collective"
-	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/internal/input"
 	"github.com/gorun-ml/gorun/worker/internal/mesh"
 	"github.com/gorun-ml/gorun/worker/internal/protocol"
 	"github.com/gorun-ml/gorun/worker/internal/shardstore"
+	"github.com/gorun-ml/gorun/worker/internal/transfer"
 )
 
 // A rankStatus describes the training state that a rank has.
@@ -64,7 +64,7 @@ func (r *recovery) takeCensus() (*census, error) {
 	if st.SkipDataCheck {
 		layout += "SkipDataCheck set\n"
 	}
-	status, err := allGather(r.comm, st.status(layout))
+	status, err := transfer.AllGather(r.comm, st.status(layout))
 	if err != nil {
 		return nil, err
 	}
@@ -145,20 +145,6 @@ func (c *census) stage() protocol.Stage {
 		return c.status[r].Stage
 	}
 	return protocol.InBody
-}
-
-// allGather all-gathers a struct of fixed size.
-func allGather[T any](c *collective.Comm, own T) ([]T, error) {
-	sent, err := binary.Append(nil, binary.LittleEndian, own)
-	if err != nil {
-		return nil, err
-	}
-	received, all := make([]byte, len(sent)*c.Size()), make([]T, c.Size())
-	if err := c.AllGather(kernels.Of(received), kernels.Of(sent)); err != nil {
-		return nil, err
-	}
-	_, err = binary.Decode(received, binary.LittleEndian, all)
-	return all, err
 }
 
 // explainLayouts returns the error for ranks whose tensors or settings differ. own is this rank's text description

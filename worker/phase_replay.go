@@ -3,7 +3,6 @@ package worker
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -16,8 +15,8 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/internal/protocol"
-	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
+	"github.com/gorun-ml/gorun/worker/internal/transfer"
 )
 
 // mostResults is the maximum number of results of Evaluate and Mean that are stored per call to Run, for processes
@@ -90,51 +89,19 @@ func (r *recovery) agreeOnPhase() error {
 // broadcast sends root's history of finished phases to all ranks and returns it. A receiving rank discards the
 // phases' tensors unless keep is true.
 func (h history) broadcast(c *collective.Comm, root int, keep bool) (history, error) {
-	type outline struct {
-		Phase int
-		Name  string
-		Shape []int
-		Type  kernels.Type
-		Bytes int
-	}
-	var head struct {
-		History history
-		Tensors []outline
-	}
-	var sent []kernels.Vector
-	var text []byte
-	if c.Rank() == root {
-		head.History = h
-		for i, f := range h.Finished {
-			for _, t := range f.tensors {
-				head.Tensors, sent = append(head.Tensors, outline{i, t.Name, t.Shape, t.Data.Type, len(t.Data.Bytes)}), append(sent, t.Data)
-			}
-		}
-		text, _ = json.Marshal(head) // cannot fail for numbers and strings
-	}
-	length := []int64{int64(len(text))}
-	if err := c.Broadcast(kernels.Of(length), root); err != nil {
-		return history{}, err
-	}
-	text = append(text, make([]byte, int(length[0])-len(text))...)
-	err := c.Broadcast(kernels.Of(text), root)
-	if err == nil && c.Rank() != root {
-		err = json.Unmarshal(text, &head)
-	}
-	for i := 0; i < len(head.Tensors) && err == nil; i++ {
-		t := head.Tensors[i]
+	received, err := transfer.Value(c, root, h)
+	for i := 0; i < len(received.Finished) && err == nil; i++ {
+		var own []checkpoint.Tensor
 		if c.Rank() == root {
-			err = c.Broadcast(sent[i], root)
-			continue
+			own = h.Finished[i].tensors
 		}
-		data := kernels.Vector{Type: t.Type, Bytes: shardstore.Aligned(t.Bytes)}
-		err = c.Broadcast(data, root)
-		if keep {
-			f := head.History.Finished[t.Phase]
-			f.tensors = append(f.tensors, checkpoint.Tensor{Name: t.Name, Shape: t.Shape, Data: data})
-		}
+		err = transfer.EachTensor(c, root, own, func(t checkpoint.Tensor) {
+			if f := received.Finished[i]; keep {
+				f.tensors = append(f.tensors, t)
+			}
+		})
 	}
-	return head.History, err
+	return received, err
 }
 
 // replay calls train for a call to Run (phase) that the job has already finished, without communicating with other

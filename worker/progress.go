@@ -2,7 +2,6 @@ package worker
 
 import (
 	"encoding/binary"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/input"
 	"github.com/gorun-ml/gorun/worker/internal/protocol"
 	"github.com/gorun-ml/gorun/worker/internal/shardstore"
+	"github.com/gorun-ml/gorun/worker/internal/transfer"
 )
 
 // progress is the part of the training state that is replicated on all ranks, even if the model is sharded: the
@@ -19,7 +19,7 @@ import (
 // it into a separate buffer, and adopts it only together with the model and optimizer shards of the same step.
 type progress struct {
 	counters
-	tensors [][]byte // the values of State.common
+	tensors []Tensor // the values of State.common
 	kept    kept
 }
 
@@ -35,7 +35,6 @@ type counters struct {
 	Loss                                  float64
 	Update                                update
 	Lineage                               [64]byte
-	Kept                                  int64 // number of entries
 }
 
 func (st *State) counters() counters {
@@ -45,7 +44,7 @@ func (st *State) counters() counters {
 		ScaleExponent: int64(st.scaling.Exponent), ScaleSteps: int64(st.scaling.Steps),
 		Position: [input.PositionWords]int64(st.position.Words()),
 		Stage:    st.after.stage, Epoch: int64(st.after.epoch), Weight: int64(st.after.weight), Loss: st.after.loss,
-		Update: st.last, Kept: int64(len(st.kept)),
+		Update: st.last,
 	}
 	copy(c.Lineage[:], st.lineage)
 	return c
@@ -69,30 +68,28 @@ func (r *recovery) shareProgress(from int, to []int) (p *progress, err error) {
 }
 
 func (st *State) broadcastProgress(c *collective.Comm, root int) (*progress, error) {
-	p := &progress{}
 	encoded, err := binary.Append(nil, binary.LittleEndian, st.counters())
-	if err == nil {
-		err = c.Broadcast(kernels.Of(encoded), root)
-	}
-	if err == nil {
-		_, err = binary.Decode(encoded, binary.LittleEndian, &p.counters)
-	}
 	if err != nil {
 		return nil, err
 	}
-	for _, t := range st.common() {
-		if c.Rank() != root {
-			t.Data.Bytes = shardstore.Aligned(len(t.Data.Bytes))
-		}
-		if err := c.Broadcast(t.Data, root); err != nil {
-			return nil, fmt.Errorf("state %s: %w", t.Name, err)
-		}
-		p.tensors = append(p.tensors, t.Data.Bytes)
+	tensors := append([]Tensor{{Name: "counters", Data: kernels.Of(encoded)}}, st.common()...)
+	firstKept := len(tensors)
+	for _, e := range st.kept {
+		tensors = append(tensors, Tensor{Name: e.name, Data: kernels.Of(e.data)})
 	}
-	if p.kept, err = st.kept.broadcast(c, root, int(p.Kept)); err != nil {
-		return nil, fmt.Errorf("Session.Keep data: %w", err)
+	if tensors, err = transfer.Tensors(c, root, tensors); err != nil {
+		return nil, err
 	}
-	return p, nil
+	p := &progress{tensors: tensors[1:firstKept]}
+	for _, t := range tensors[firstKept:] {
+		e := keptEntry{name: t.Name}
+		if len(t.Data.Bytes) > 0 {
+			e.data = t.Data.Bytes
+		}
+		p.kept = append(p.kept, e)
+	}
+	_, err = binary.Decode(tensors[0].Data.Bytes, binary.LittleEndian, &p.counters)
+	return p, err
 }
 
 // install overwrites st's step counters and other replicated state with p, which was received from another rank,
@@ -102,7 +99,7 @@ func (st *State) install(p *progress) {
 		return
 	}
 	for i, t := range st.common() {
-		copy(t.Data.Bytes, p.tensors[i])
+		copy(t.Data.Bytes, p.tensors[i].Data.Bytes)
 	}
 	st.ready, st.step, st.kept, st.last = true, int(p.Step), p.kept, p.Update
 	st.bad = badSteps{row: int(p.BadInRow), skipped: int(p.Skipped), returns: int(p.Rollbacks), bad: int(p.BadStep)}
@@ -116,18 +113,6 @@ func (st *State) install(p *progress) {
 // Unlike install, it changes nothing else.
 func (st *State) installValidation(p *progress) {
 	for i, t := range st.validated {
-		copy(t.Data.Bytes, p.tensors[len(st.Extra)+i])
+		copy(t.Data.Bytes, p.tensors[len(st.Extra)+i].Data.Bytes)
 	}
-}
-
-// broadcastText returns root's text on all ranks. It is collective.
-func broadcastText(c *collective.Comm, text string, root int) (string, error) {
-	length := []int64{int64(len(text))}
-	if err := c.Broadcast(kernels.Of(length), root); err != nil || length[0] == 0 {
-		return "", err
-	}
-	data := make([]byte, length[0])
-	copy(data, text)
-	err := c.Broadcast(kernels.Of(data), root)
-	return string(data), err
 }

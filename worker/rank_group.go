@@ -9,6 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
+	"github.com/gorun-ml/gorun/worker/internal/transfer"
 )
 
 // A rankGroup is one rank's connection to the other ranks of a generation. The parts of a Session share it. They
@@ -59,7 +60,7 @@ func (g *rankGroup) shareWriteError(rank int, own error) error {
 		text = own.Error()
 	}
 	g.doing.Set(steptime.Waits)
-	text, err := broadcastText(g.comm, text, rank)
+	text, err := transfer.Bytes(g.comm, rank, text)
 	if err != nil {
 		return err
 	}

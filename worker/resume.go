@@ -15,6 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 	"github.com/gorun-ml/gorun/worker/internal/input"
 	"github.com/gorun-ml/gorun/worker/internal/shardstore"
+	"github.com/gorun-ml/gorun/worker/internal/transfer"
 )
 
 // A loader finds and reads the checkpoint that a job continues from.
@@ -104,7 +105,7 @@ func (l *loader) loadSharded() (resumed bool, err error) {
 		st.store.CopyCounters()
 		return resumed, err
 	}
-	st.lineage, err = broadcastText(l.comm, st.lineage, 0)
+	st.lineage, err = transfer.Bytes(l.comm, 0, st.lineage)
 	return false, err
 }
 

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
@@ -249,41 +248,4 @@ func keptIn(m checkpoint.Meta, all []checkpoint.Tensor) (k kept, rest []checkpoi
 		}
 	}
 	return k, rest, nil
-}
-
-// broadcast sends the data that rank root has stored with Session.Keep to all ranks, and returns it. It does not
-// modify k on any rank. entries is the length of k on root.
-func (k kept) broadcast(c *collective.Comm, root, entries int) (kept, error) {
-	if entries == 0 {
-		return nil, nil
-	}
-	var names []byte
-	lengths := make([]int64, entries+1)
-	if c.Rank() == root {
-		names = k.names()
-		for i, e := range k {
-			lengths[i] = int64(len(e.data))
-		}
-		lengths[entries] = int64(len(names))
-	}
-	if err := c.Broadcast(kernels.Of(lengths), root); err != nil {
-		return nil, err
-	}
-	if c.Rank() != root {
-		names = make([]byte, lengths[entries])
-	}
-	err := c.Broadcast(kernels.Of(names), root)
-	if err == nil && c.Rank() != root {
-		k, err = keptNamed(names)
-	}
-	for i := 0; i < entries && err == nil; i++ {
-		if lengths[i] == 0 {
-			continue
-		}
-		if c.Rank() != root {
-			k[i].data = make([]byte, lengths[i])
-		}
-		err = c.Broadcast(kernels.Of(k[i].data), root)
-	}
-	return k, err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/mesh"
 	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
+	"github.com/gorun-ml/gorun/worker/internal/transfer"
 )
 
 // maxRepairs is the number of times that a step is attempted if the ranks' states keep differing and must be
@@ -169,7 +170,7 @@ func (v *verifier) findMismatches(tensors []Tensor, own []int64) (found []mismat
 			if x.groups[0][0] == v.rank {
 				x.name = tensors[x.tensor].Name
 			}
-			if x.name, err = broadcastText(v.comm, x.name, x.groups[0][0]); err != nil {
+			if x.name, err = transfer.Bytes(v.comm, x.groups[0][0], x.name); err != nil {
 				return nil, err
 			}
 			found = append(found, x)

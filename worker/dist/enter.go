@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/internal/transfer"
 )
 
 // enter loads the program's weights, solver state and position from the snapshot. If the job has not started this
@@ -101,7 +102,7 @@ func (l *loop) begin(s session, p progress, gradients []worker.Tensor) error {
 		p.ImplicitRanks = s.Size()
 	}
 	if l.kind == sharded {
-		lengths, err := allGather(s.comm, int64(l.samples))
+		lengths, err := transfer.AllGather(s.comm, int64(l.samples))
 		if err != nil {
 			return err
 		}
@@ -128,11 +129,11 @@ func (l *loop) begin(s session, p progress, gradients []worker.Tensor) error {
 
 // takeFromRank0 makes rank 0's position and live state the snapshot of all ranks. It is collective.
 func (j *Job) takeFromRank0(s session, p progress, gradients []worker.Tensor) error {
-	p, err := broadcastValue(s.comm, 0, p)
+	p, err := transfer.Value(s.comm, 0, p)
 	if err != nil {
 		return err
 	}
-	tensors, err := broadcastTensors(s.comm, 0, append(j.state.tensors(), gradients...))
+	tensors, err := transfer.Tensors(s.comm, 0, append(j.state.tensors(), gradients...))
 	if err == nil {
 		j.snapshot.take(p, tensors)
 	}

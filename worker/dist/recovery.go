@@ -7,6 +7,7 @@ import (
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/internal/transfer"
 )
 
 // status tells the other ranks how far a process is.
@@ -28,7 +29,7 @@ func (sn *snapshot) synchronize(s *worker.Session) (*collective.Comm, error) {
 	s.Waiting(true)
 	defer s.Waiting(false)
 	c, p := s.Comm(), sn.progress
-	all, err := allGather(c, status{
+	all, err := transfer.AllGather(c, status{
 		Snapshot: [3]int64{int64(p.Step), int64(p.Loop), int64(p.Serial)},
 		Journal:  [2]int64{int64(sn.journal.Ranks), int64(len(sn.journal.Results))},
 		Rank:     int64(sn.roster.rank), Attached: sn.attached,
@@ -80,11 +81,11 @@ func (sn *snapshot) copyFrom(c *collective.Comm, root int, whole bool) error {
 	if whole {
 		tensors = append(append(tensors, bytesTensor(historyName, sn.history.encoded)), sn.tensors...)
 	}
-	h, err := broadcastValue(c, root, h)
+	h, err := transfer.Value(c, root, h)
 	if err != nil {
 		return err
 	}
-	if tensors, err = broadcastTensors(c, root, tensors); err != nil || c.Rank() == root {
+	if tensors, err = transfer.Tensors(c, root, tensors); err != nil || c.Rank() == root {
 		return err
 	}
 	for i := range h.Journal.Results {

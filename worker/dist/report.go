@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"github.com/gorun-ml/gorun/worker/internal/transfer"
 )
 
 // metric is a call of Job.Report.
@@ -34,7 +36,7 @@ func (j *Job) Report(name string, value float64) {
 // forwardMetrics sends the metrics of the program's rank 0 to the session's rank 0, which is another process once
 // rank 0 has been replaced. It is collective.
 func (j *Job) forwardMetrics(s session) error {
-	metrics, err := broadcastValue(s.comm, 0, j.metrics)
+	metrics, err := transfer.Value(s.comm, 0, j.metrics)
 	if err != nil {
 		return err
 	}

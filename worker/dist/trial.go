@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/transfer"
 	G "gorgonia.org/gorgonia"
 )
 
@@ -115,7 +116,7 @@ func (c *comparison) add(s session, sketches []sketch) (err error) {
 	s.Waiting(true)
 	defer s.Waiting(false)
 	if c.first == nil {
-		if c.reference, err = broadcastValue(s.comm, 0, sketches); err != nil || len(c.reference) == 0 {
+		if c.reference, err = transfer.Value(s.comm, 0, sketches); err != nil || len(c.reference) == 0 {
 			return err
 		}
 		c.first = match(c.reference, sketches)
@@ -213,7 +214,7 @@ func (l *loop) checkData() bool {
 			}
 			if suspect = c.suspect(); suspect >= 0 && n == trialPasses {
 				// Ranks that agreed in an earlier epoch have the same samples, in different orders. They still learn.
-				reshuffled, err := broadcastValue(s.Comm(), 0, before.generation == generation || before.differs)
+				reshuffled, err := transfer.Value(s.Comm(), 0, before.generation == generation || before.differs)
 				if err != nil || !reshuffled {
 					return cmp.Or(err, c.refusal(suspect))
 				}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/internal/inside"
+	"github.com/gorun-ml/gorun/worker/internal/transfer"
 	G "gorgonia.org/gorgonia"
 )
 
@@ -84,7 +85,7 @@ func (j *Job) Broadcast(pointer any) {
 		if j.loop == nil && j.snapshot.roster.present[0] != 0 {
 			return nil, errRank0Lost
 		}
-		return broadcastBytes(s.comm, 0, own.Bytes())
+		return transfer.Bytes(s.comm, 0, own.Bytes())
 	})
 	if !ok {
 		return

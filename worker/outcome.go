@@ -78,6 +78,9 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 	if err := s.saving.checkHeld(); err != nil {
 		return s.fail(err)
 	}
+	if s.p.guards.StopAfter > 0 && o.Epoch == 0 && s.at.Resumes != protocol.Overtaken && !s.st.inherited {
+		s.Log("warning: --stop-after has no effect while the program does not report its epoch: use --max-steps")
+	}
 	s.st.step++
 	s.p.emergency.empty.Store(false)
 	s.net.reducedElsewhere = o.ReducedBytes

@@ -363,3 +363,13 @@ func TestDifferentFinalWeightsFailTheJob(t *testing.T) {
 		t.Errorf("got the error %v", err)
 	}
 }
+
+func TestStopAfterWarnsWithoutEpochs(t *testing.T) {
+	library := func(job *Job, _ int) []float64 { return libraryFit(job, func() {}, nil) }
+	for want, c := range []*cluster{ranks(3, usualAdam), ranks(3, library)} {
+		c.Guards.StopAfter = 100
+		if c.must(t); strings.Count(fmt.Sprint(c.Said()), "--stop-after has no effect") != want {
+			t.Errorf("the job said %q, want %d warnings", c.Said(), want)
+		}
+	}
+}

@@ -158,7 +158,7 @@ func TestGradientsAccumulateAcrossLoops(t *testing.T) {
 			return m.weights()
 		}).must(t)
 	}
-	checkClose(t, run(epochs), run(1), 1e-14) // the gradients that a loop leaves are averaged separately
+	checkClose(t, run(epochs), run(1), 0)
 }
 
 // A resumed process has never computed the gradient of a weight that only an earlier phase trained.

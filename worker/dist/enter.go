@@ -27,7 +27,7 @@ func (l *loop) enter() (current bool) {
 			if p.Loop < l.number {
 				p, gradients = p.nextLoop(len(gradients) > 0), nil
 				if all.flags[flagGradients] {
-					gradients, err = j.state.averageGradients(s)
+					gradients, err = j.state.gatherGradients(s.comm)
 				}
 			}
 			if err != nil {
@@ -64,7 +64,8 @@ func (l *loop) load(s session) error {
 	if l.at.Resumed {
 		return nil
 	}
-	l.accumulated = len(sn.gradients()) > 0
+	l.unapplied = len(sn.gradients()) > 0
+	l.accumulated = l.unapplied && l.at.NoUpdate
 	l.logNotes(s)
 	if l.at.loopEnded() {
 		return nil

@@ -129,7 +129,24 @@ func libraryFit(job *Job, fault func(), _ func([]float64)) []float64 {
 	return append(m.weights(), means...)
 }
 
-var faultyPrograms = map[string]faultyProgram{"habits": habits, "uneven shards": unevenShards, "library": libraryFit}
+// twoPeriods updates one weight in every step, and accumulates the gradients of the other over three steps.
+func twoPeriods(job *Job, fault func(), _ func([]float64)) []float64 {
+	m := newRegression(G.Float64, batch, 1, nil)
+	learnables := G.NodesToValueGrads(m.learnables)
+	fast, slow := job.Solver(adam(), learnables[:1]), job.Solver(adam(), learnables[1:])
+	for _, b := range job.Batches(8*batch, batch, 2) {
+		m.backward(b.Start, sample)
+		fault()
+		_ = fast.Step(learnables[:1])
+		if b.Step%3 == 1 {
+			_ = slow.Step(learnables[1:])
+		}
+		fault()
+	}
+	return m.weights()
+}
+
+var faultyPrograms = map[string]faultyProgram{"habits": habits, "uneven shards": unevenShards, "library": libraryFit, "two periods": twoPeriods}
 
 // runWithFaults runs a program on 3 ranks, and resumes it if it is stopped. inject is called at each fault point of
 // the first run. The result is the program's, followed by what it has saved last.

@@ -1,12 +1,18 @@
 package dist
 
 import (
+	"bytes"
 	"math"
 	"slices"
+	"strings"
 
+	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 )
+
+// maxGatheredBytes limits the memory in which a snapshot holds every rank's unapplied gradients.
+const maxGatheredBytes = 16 << 20
 
 // gradient returns the memory of the variable's gradient, which is empty if it has none.
 func (v *variable) gradient() kernels.Vector {
@@ -18,31 +24,32 @@ func (v *variable) gradient() kernels.Vector {
 	return kernels.Vector{}
 }
 
-// hasGradients reports whether there are gradients that no solver has applied.
-func (st *state) hasGradients() bool {
-	return slices.ContainsFunc(st.variables, func(v *variable) bool {
-		return slices.ContainsFunc(v.gradient().Bytes, func(b byte) bool { return b != 0 })
-	})
+// hasGradient reports whether the variable has a gradient that no solver has applied.
+func (v *variable) hasGradient() bool {
+	grad := v.gradient().Bytes
+	return len(grad) > 0 && (grad[0] != 0 || !bytes.Equal(grad[1:], grad[:len(grad)-1])) // vectorized, unlike a loop
 }
 
-// copyGradients returns a copy of each node's gradient, in order of name. A missing gradient is zero.
-func (st *state) copyGradients() (copies []worker.Tensor) {
-	for _, v := range st.byName {
-		if v.node != nil {
-			data := kernels.Vector{Type: v.Data.Type, Bytes: allocate(len(v.Data.Bytes))}
-			copy(data.Bytes, v.gradient().Bytes)
-			copies = append(copies, worker.Tensor{Name: gradientPrefix + v.Name, Shape: v.Shape, Data: data})
+func (st *state) hasGradients() bool {
+	return slices.ContainsFunc(st.variables, (*variable).hasGradient)
+}
+
+// copyGradient returns a copy of the variable's gradient. A missing gradient is zero.
+func (v *variable) copyGradient() worker.Tensor {
+	data := kernels.Vector{Type: v.Data.Type, Bytes: allocate(len(v.Data.Bytes))}
+	copy(data.Bytes, v.gradient().Bytes)
+	return worker.Tensor{Name: gradientPrefix + v.Name, Shape: []int{1, data.Len()}, Data: data}
+}
+
+// saveGradients returns a copy of the unapplied gradients for restoreGradients.
+func (st *state) saveGradients() map[string]worker.Tensor {
+	var copies []worker.Tensor
+	for _, v := range st.variables {
+		if v.hasGradient() {
+			copies = append(copies, v.copyGradient())
 		}
 	}
-	return copies
-}
-
-// saveGradients returns a copy of the unapplied gradients for restoreGradients, or nil if there are none.
-func (st *state) saveGradients() map[string]worker.Tensor {
-	if !st.hasGradients() {
-		return nil
-	}
-	return indexByName(st.copyGradients())
+	return indexByName(copies)
 }
 
 // restoreGradients moves the gradients from saved into their nodes, and zeroes those that saved lacks.
@@ -59,17 +66,66 @@ func (v *variable) restoreGradient(grad kernels.Vector, saved map[string]worker.
 	delete(saved, name)
 }
 
-// averageGradients returns the mean of the ranks' unapplied gradients. If every rank continues from the mean, the
-// next update is the same, and a snapshot can hold them. It is collective.
-func (st *state) averageGradients(s session) ([]worker.Tensor, error) {
-	copies := st.copyGradients()
-	vectors := make([]kernels.Vector, len(copies))
-	for i, t := range copies {
-		vectors[i] = t.Data
+// gatherGradients returns the ranks' unapplied gradients for a snapshot, as matrices with a row for each rank. Above
+// maxGatheredBytes they have one row, the mean, from which the next update is the same up to rounding. It is
+// collective.
+func (st *state) gatherGradients(c *collective.Comm) (gradients []worker.Tensor, err error) {
+	unapplied := make([]int64, len(st.byName))
+	for i, v := range st.byName {
+		if v.hasGradient() {
+			unapplied[i] = 1
+		}
 	}
-	packed, err := sumPacked(s.comm, vectors, 1/float64(s.Size()), nil)
-	unpack(vectors, packed)
-	return copies, err
+	if err := c.AllReduce(kernels.Of(unapplied), kernels.Max); err != nil {
+		return nil, err
+	}
+	var own []kernels.Vector
+	total := 0
+	for i, v := range st.byName {
+		if unapplied[i] != 0 {
+			t := v.copyGradient()
+			gradients, own = append(gradients, t), append(own, t.Data)
+			total += c.Size() * len(t.Data.Bytes)
+		}
+	}
+	if total > maxGatheredBytes {
+		packed, err := sumPacked(c, own, 1/float64(c.Size()), nil)
+		unpack(own, packed)
+		return gradients, err
+	}
+	for i := range gradients {
+		t := &gradients[i]
+		t.Shape[0], t.Data.Bytes = c.Size(), allocate(c.Size()*len(t.Data.Bytes))
+		if err := c.AllGather(t.Data, own[i]); err != nil {
+			return nil, err
+		}
+	}
+	return gradients, nil
+}
+
+// gradients returns the result of gatherGradients that the snapshot holds.
+func (sn *snapshot) gradients() []worker.Tensor {
+	return slices.DeleteFunc(slices.Clone(sn.tensors), func(t worker.Tensor) bool { return !strings.HasPrefix(t.Name, gradientPrefix) })
+}
+
+// ownGradients returns this rank's row of each of the snapshot's gradients, or the mean of the rows if the number of
+// ranks has changed.
+func (sn *snapshot) ownGradients() map[string]worker.Tensor {
+	gradients, present := sn.gradients(), sn.roster.present
+	for i, t := range gradients {
+		rows := slices.Collect(slices.Chunk(t.Data.Bytes, len(t.Data.Bytes)/t.Shape[0]))
+		own := &gradients[i].Data
+		if len(rows) == len(present) {
+			own.Bytes = rows[slices.Index(present, sn.roster.rank)]
+			continue
+		}
+		own.Bytes = allocate(len(rows[0]))
+		for _, row := range rows {
+			kernels.Fold(kernels.Sum, own.Type, own.Bytes, row)
+		}
+		kernels.Divide(*own, len(rows))
+	}
+	return indexByName(gradients)
 }
 
 func finite(v kernels.Vector) bool {

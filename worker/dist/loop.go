@@ -16,6 +16,7 @@ type loop struct {
 	entered     bool
 	at          progress // current position; ahead of the snapshot's while gradients accumulate
 	accumulated bool     // the ranks have gradients from earlier passes
+	unapplied   bool     // the snapshot that was loaded last has gradients
 	trialIn     uint64   // the generation whose ranks have agreed to compare their data now, or 0
 	pass        pass
 	order       *order
@@ -93,8 +94,9 @@ func (l *loop) run() {
 		l.skip()
 		return
 	}
-	// The code after the loop may depend on what the last pass has assigned, and on where it has jumped to.
-	if last := l.at.Last; last != nil && last.Loop == l.number && (last.Left || l.at.loopEnded()) && !l.repeat(last, false) {
+	// The code after the loop may depend on what the last pass has assigned, and on where it has jumped to. And gorgonia
+	// has no memory for unapplied gradients until the machine has run.
+	if last := l.at.Last; last != nil && last.Loop == l.number && (last.Left || l.at.loopEnded() || l.unapplied) && !l.repeat(last, false) {
 		return
 	}
 	for !l.at.loopEnded() {
@@ -136,7 +138,7 @@ func (l *loop) beginPass() (index int) {
 	l.pass = pass{padding: !busy, cursor: j.cursor, record: passRecord{
 		Loop: l.number, Step: at.Step, Epoch: at.Epoch, EpochsBefore: at.EpochsBefore, Sample: at.Batch * l.batchSize, Scalars: j.state.scalars(),
 	}}
-	if !busy && l.accumulated {
+	if !busy {
 		l.pass.gradients = j.state.saveGradients()
 	}
 	return index
@@ -145,7 +147,7 @@ func (l *loop) beginPass() (index int) {
 // train runs the loop's body for the next step, and reports false if the program leaves the loop.
 func (l *loop) train() bool {
 	more := l.body(l.beginPass())
-	if p := &l.pass; p.padding && !p.stepped {
+	if p := &l.pass; p.padding {
 		l.job.state.restoreGradients(p.gradients)
 	}
 	return more

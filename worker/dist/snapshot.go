@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -16,7 +17,7 @@ import (
 // Tensor names and name prefixes in a snapshot. Weights have the names of their nodes, without a prefix.
 const (
 	solverPrefix   = "optimizer."
-	gradientPrefix = solverPrefix + "gradient."
+	gradientPrefix = solverPrefix + "unapplied."
 	extraPrefix    = "extra."
 	keptName       = extraPrefix + "kept"
 	progressName   = extraPrefix + "dist.progress"
@@ -67,16 +68,15 @@ func (sn *snapshot) rewind() {
 	sn.attached = false
 }
 
-// gradients returns the unapplied gradients that the snapshot holds.
-func (sn *snapshot) gradients() []worker.Tensor {
-	return slices.DeleteFunc(slices.Clone(sn.tensors), func(t worker.Tensor) bool { return !strings.HasPrefix(t.Name, gradientPrefix) })
-}
-
 func (sn *snapshot) Held() (steps int, ok bool) { return sn.progress.Step, sn.progress.Loop > 0 }
 
 func (sn *snapshot) Drop() { *sn = snapshot{roster: sn.roster, live: sn.live} }
 
-func (sn *snapshot) Reload() error { return sn.live.load(sn.tensors, sn.progress.Resumed) }
+func (sn *snapshot) Reload() error {
+	tensors := indexByName(sn.tensors)
+	maps.Copy(tensors, sn.ownGradients())
+	return sn.live.load(tensors, sn.progress.Resumed)
+}
 
 func (sn *snapshot) Tensors() ([]worker.Tensor, error) {
 	var counters []int64

@@ -199,12 +199,11 @@ func (st *state) tensors() []worker.Tensor {
 	return all
 }
 
-// load copies a snapshot's tensors into the program's variables and solvers. It loads every tensor whose name, type
+// load moves a snapshot's tensors from rest into the program's variables and solvers. It loads every tensor whose name, type
 // and shape match, and returns an error for the first mismatch.
 // Gradients that the snapshot lacks become zero. resumed says whether the snapshot is from another run.
-func (st *state) load(tensors []worker.Tensor, resumed bool) (err error) {
+func (st *state) load(rest map[string]worker.Tensor, resumed bool) (err error) {
 	st.refresh()
-	rest := indexByName(tensors)
 	st.restoreGradients(rest)
 	for _, v := range st.variables {
 		t, ok := rest[v.Name]

@@ -123,7 +123,7 @@ func (l *loop) endPass(left bool) {
 	}
 	// While gradients accumulate there is no snapshot, so a replacement repeats all passes that made them.
 	p.outcome.Snapshot = p.stepped || next.loopEnded() || len(j.state.solvers) == 0
-	own.flags[flagGradients] = next.loopEnded() && l.kind != implicit && j.state.hasGradients()
+	own.flags[flagGradients] = p.outcome.Snapshot && l.kind != implicit && j.state.hasGradients()
 	own.flags[flagTrial] = p.stepped && !left && l.trialDue()
 	statistics := j.state.statistics()
 	r, attached := j.exchange(own, func(s session, all signals) error {
@@ -166,7 +166,7 @@ func (l *loop) commit(s session, all signals, next progress, statistics []byte) 
 	j, sn, p := l.job, &l.job.snapshot, &l.pass
 	var gradients []worker.Tensor
 	if all.flags[flagGradients] {
-		if gradients, err = j.state.averageGradients(s); err != nil {
+		if gradients, err = j.state.gatherGradients(s.comm); err != nil {
 			return err
 		}
 	}
@@ -188,7 +188,10 @@ func (l *loop) commit(s session, all signals, next progress, statistics []byte) 
 	if all.flags[flagTrial] && s.Verifies() {
 		l.trialIn = s.Generation()
 	}
-	if !resized && gradients == nil { // otherwise the snapshot differs from the program's memory
+	if gradients != nil {
+		j.state.restoreGradients(sn.ownGradients())
+	}
+	if !resized { // otherwise the snapshot differs from the program's memory
 		j.attach(s)
 	}
 	return nil

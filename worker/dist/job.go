@@ -113,8 +113,12 @@ func (j *Job) Close() {
 		return
 	}
 	if j.replaying() {
-		j.refuse("the job has reached loop %d over job.Batches, but this program exits after loop %d: "+
-			"pass the values that early stopping depends on through job.Mean, and resume with the same program and flags", j.snapshotProgress().Loop, j.loops)
+		const advice = "pass the values that early stopping depends on through job.Mean, and resume with the same program and flags"
+		p := j.snapshotProgress()
+		if p.Implicit {
+			j.refuse("the job has reached step %d, but this program exits %d calls of solver.Step earlier: %s", p.Step, p.Loop-j.loops, advice)
+		}
+		j.refuse("the job has reached loop %d over job.Batches, but this program exits after loop %d: %s", p.Loop, j.loops, advice)
 	}
 	j.exportStatus() // for models that are saved after Close
 	status := j.link.finish(j.meetToClose)

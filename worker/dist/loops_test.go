@@ -373,3 +373,25 @@ func TestStopAfterWarnsWithoutEpochs(t *testing.T) {
 		}
 	}
 }
+
+func TestLibraryLoopAdvice(t *testing.T) {
+	fit := func(steps ...int) *cluster {
+		return ranks(2, func(job *Job, _ int) []float64 {
+			m := newCounter(job, 2)
+			for range steps[job.Rank()] {
+				m.backward(job.Rank())
+				m.step()
+			}
+			return nil
+		})
+	}
+	shorter := resumeAfter(t, 4, fit(5, 5), fit(1, 1))
+	for want, c := range map[string]*cluster{"reached step 4, but this program exits 3 calls": shorter, "the same number of batches": fit(2, 3)} {
+		if _, err := c.run(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got the error %v, want %q", err, want)
+		}
+	}
+	if !said(shorter, "repeat the program's batches up to step 4") {
+		t.Errorf("the job said %q", shorter.Said())
+	}
+}

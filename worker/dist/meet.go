@@ -144,6 +144,9 @@ func (j *Job) handleMismatch(s session, own call, a, b int64, anyLeaves bool) er
 	if anyLeaves {
 		advice = "look for an error in the output of the first of these ranks; to stop early, " + sameBranches
 	}
+	if j.snapshot.progress.Implicit {
+		advice = "give each rank the same number of batches, and branch only on results of job.Mean and job.Broadcast"
+	}
 	if callOf(b).leaves() {
 		a, b = b, a
 	}

@@ -45,6 +45,9 @@ func (sn *snapshot) synchronize(s *worker.Session) (*collective.Comm, error) {
 		return nil, worker.BadInput(fmt.Errorf("the checkpoint is from %d ranks that called solver.Step outside job.Batches, "+
 			"so its position means nothing on %d: resume with -np %[1]d", p.ImplicitRanks, len(all)))
 	}
+	if p := sn.progress; p.Implicit && p.Step > 0 && slices.ContainsFunc(all, func(other status) bool { return other.Rank == noRank }) {
+		s.Log("new processes repeat the program's batches up to step %d, without applying them", p.Step)
+	}
 	had, working, order := make([]int, len(all)), make([]bool, len(all)), make([]int, len(all))
 	for i, other := range all {
 		had[i], working[i], order[i] = int(other.Rank), other.Attached && other.Snapshot == newest.Snapshot, i

@@ -18,7 +18,7 @@ import (
 func (j *Job) Loss(loss any) float64 {
 	j.checkCollective("job.Loss")
 	if j.loop == nil {
-		j.refuse("job.Loss was called outside a loop over job.Batches: use job.Mean and job.Report there")
+		j.refuse("job.Loss was called outside a loop over job.Batches: use job.Mean and job.Report there, with a name such as train_loss")
 	}
 	value, ok := scalarValue(loss)
 	if !ok {

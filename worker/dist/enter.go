@@ -50,6 +50,9 @@ func (l *loop) load(s session) error {
 		}
 		return nil
 	}
+	if l.kind == implicit { // the program has already computed this step's gradients
+		defer j.state.restoreGradients(j.state.saveGradients())
+	}
 	mismatch := sn.Reload()
 	if l.at.Loop > l.number { // the program has not yet registered the variables of later loops
 		return nil
@@ -125,16 +128,16 @@ func (l *loop) begin(s session, p progress, gradients []worker.Tensor) error {
 		logGlobalBatch(s, was.Ranks*was.BatchSize, s.Size(), p.BatchSize)
 		p.Ranks = s.Size()
 	}
-	return j.takeFromRank0(s, p, gradients)
+	return j.takeFromRank0(s, p, append(gradients, j.snapshot.withPrefix(undoPrefix)...))
 }
 
-// takeFromRank0 makes rank 0's position and live state the snapshot of all ranks. It is collective.
-func (j *Job) takeFromRank0(s session, p progress, gradients []worker.Tensor) error {
+// takeFromRank0 makes rank 0's position, live state and extra tensors the snapshot of all ranks. It is collective.
+func (j *Job) takeFromRank0(s session, p progress, extra []worker.Tensor) error {
 	p, err := transfer.Value(s.comm, 0, p)
 	if err != nil {
 		return err
 	}
-	tensors, err := transfer.Tensors(s.comm, 0, append(j.state.tensors(), gradients...))
+	tensors, err := transfer.Tensors(s.comm, 0, append(j.state.tensors(), extra...))
 	if err == nil {
 		j.snapshot.take(p, tensors)
 	}

@@ -30,7 +30,7 @@ func habits(job *Job, fault func(), save func([]float64)) []float64 {
 	job.Broadcast(&seed)
 	m := newRegression(G.Float64, size, seed, nil)
 	solver := job.Solver(G.NewAdamSolver(G.WithLearnRate(rate)), m.learnables)
-	best, bad, epoch, sum := math.Inf(1), 0, 0, 0.0
+	best, bad, epoch, sum, lastLosses := math.Inf(1), 0, 0, 0.0, 0.0
 	bestWeights := [][]float64{make([]float64, 40)} // too large for the history
 	job.Keep(&sum, bestWeights)
 	for ; bad < 2; epoch++ {
@@ -46,7 +46,8 @@ func habits(job *Job, fault func(), save func([]float64)) []float64 {
 			}
 			fault()
 		}
-		_ = m.loss.Data() // panics in a process that has not run a batch
+		fault()
+		lastLosses += job.Mean("last batch", flatten(m.loss)[0], 1)
 		total, n := 0.0, 0.0
 		for _, b := range job.Validation(16, size) {
 			m.backward(100+b.Start, sample)
@@ -92,7 +93,7 @@ tuning:
 		m.step(solver)
 	}
 	fault()
-	return append(m.weights(), bestWeights[0][0], best, rate, float64(epoch), float64(last))
+	return append(m.weights(), bestWeights[0][0], best, rate, float64(epoch), float64(last), lastLosses)
 }
 
 // unevenShards gives rank r a shard of r+1 batches.
@@ -108,7 +109,7 @@ func unevenShards(job *Job, fault func(), _ func([]float64)) []float64 {
 		fault()
 	}
 	fault()
-	return m.weights()
+	return append(m.weights(), job.Mean("last batch", flatten(m.loss)[0], 1))
 }
 
 // libraryFit trains in a loop that knows nothing of the job. Each rank starts with different weights.
@@ -123,7 +124,7 @@ func libraryFit(job *Job, fault func(), _ func([]float64)) []float64 {
 			m.step(solver)
 		}
 		fault()
-		means = append(means, job.Mean("weight", m.weights()[job.Rank()], 1))
+		means = append(means, job.Mean("weight", m.weights()[job.Rank()], 1), job.Mean("last batch", flatten(m.loss)[0], 1))
 	}
 	fault()
 	return append(m.weights(), means...)
@@ -134,6 +135,7 @@ func twoPeriods(job *Job, fault func(), _ func([]float64)) []float64 {
 	m := newRegression(G.Float64, batch, 1, nil)
 	learnables := G.NodesToValueGrads(m.learnables)
 	fast, slow := job.Solver(adam(), learnables[:1]), job.Solver(adam(), learnables[1:])
+	var updated []float64
 	for _, b := range job.Batches(8*batch, batch, 2) {
 		m.backward(b.Start, sample)
 		fault()
@@ -141,12 +143,34 @@ func twoPeriods(job *Job, fault func(), _ func([]float64)) []float64 {
 		if b.Step%3 == 1 {
 			_ = slow.Step(learnables[1:])
 		}
+		updated = m.weights()
 		fault()
 	}
-	return m.weights()
+	fault()
+	return updated
 }
 
-var faultyPrograms = map[string]faultyProgram{"habits": habits, "uneven shards": unevenShards, "library": libraryFit, "two periods": twoPeriods}
+// libraryWithTwoSolvers applies each backward pass with two solvers, in a loop that knows nothing of the job.
+func libraryWithTwoSolvers(job *Job, fault func(), _ func([]float64)) []float64 {
+	m := newRegression(G.Float64, batch, 1, nil)
+	learnables := G.NodesToValueGrads(m.learnables)
+	first, second := job.Solver(adam(), learnables[:1]), job.Solver(adam(), learnables[1:])
+	var losses []float64
+	for i := job.Rank(); i < 9; i += job.Size() {
+		m.backward(i*batch, sample)
+		fault()
+		_ = first.Step(learnables[:1])
+		fault()
+		_ = second.Step(learnables[1:])
+		fault()
+		losses = append(losses, job.Mean("loss", flatten(m.loss)[0], 1))
+	}
+	return append(m.weights(), losses...)
+}
+
+var faultyPrograms = map[string]faultyProgram{
+	"habits": habits, "uneven shards": unevenShards, "two periods": twoPeriods, "library": libraryFit, "two solvers": libraryWithTwoSolvers,
+}
 
 // runWithFaults runs a program on 3 ranks, and resumes it if it is stopped. inject is called at each fault point of
 // the first run. The result is the program's, followed by what it has saved last.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/kernels"
@@ -104,9 +103,7 @@ func (st *state) gatherGradients(c *collective.Comm) (gradients []worker.Tensor,
 }
 
 // gradients returns the result of gatherGradients that the snapshot holds.
-func (sn *snapshot) gradients() []worker.Tensor {
-	return slices.DeleteFunc(slices.Clone(sn.tensors), func(t worker.Tensor) bool { return !strings.HasPrefix(t.Name, gradientPrefix) })
-}
+func (sn *snapshot) gradients() []worker.Tensor { return sn.withPrefix(gradientPrefix) }
 
 // ownGradients returns this rank's row of each of the snapshot's gradients, or the mean of the rows if the number of
 // ranks has changed.

@@ -32,3 +32,15 @@ func TestUnappliedGradientsResumeOnOtherRanks(t *testing.T) {
 	program := slowCounter(6, 6)
 	checkClose(t, resumeAfter(t, 1, ranks(2, program), ranks(4, program)).must(t), []float64{0.5, 0.5, 0.25, 0.25, 0.25, 0.25}, 0)
 }
+
+func TestLibraryStepKeepsAnotherSolversGradients(t *testing.T) {
+	got := ranks(2, func(job *Job, _ int) []float64 {
+		first, second := newCounter(job, 2), newCounter(job, 2)
+		first.backward(job.Rank())
+		second.backward(job.Rank())
+		first.step()
+		second.step()
+		return flatten(second.w.Value())
+	}).must(t)
+	checkClose(t, got, []float64{0.5, 0.5}, 0)
+}

@@ -119,7 +119,11 @@ func (l *loop) run() {
 func (l *loop) skip() {
 	j := l.job
 	var r loopRecord
-	j.link.read(func(s session) { r = j.replayFrom(s, l.number) })
+	j.link.read(func(s session) {
+		if r = j.replayFrom(s, l.number); l.kind == implicit {
+			j.snapshot.undoUpdates(l.number + 1)
+		}
+	})
 	if last := l.at.Last; last != nil && last.Loop == l.number {
 		r.Last = last
 	}
@@ -161,10 +165,14 @@ func (l *loop) repeat(r *passRecord, trial bool) bool {
 	if !trial && l.kind == shared && index+j.rank < batches {
 		index += j.rank
 	}
+	if index >= batches { // this rank's shard had run out
+		index = 0
+	}
+	j.link.read(func(session) { j.snapshot.undoUpdates(l.number) })
 	l.pass, j.recorded = pass{repeated: true, trial: trial, record: *r}, r.Results
 	j.state.setScalars(r.Scalars)
 	j.state.restoreGradients(nil)
-	more := l.body(min(index, batches-1))
+	more := l.body(index)
 	j.link.read(func(session) { _ = j.snapshot.Reload() }) // loop.enter reports a mismatch
 	return more
 }

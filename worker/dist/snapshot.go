@@ -18,6 +18,7 @@ import (
 const (
 	solverPrefix   = "optimizer."
 	gradientPrefix = solverPrefix + "unapplied."
+	undoPrefix     = solverPrefix + "undo."
 	extraPrefix    = "extra."
 	keptName       = extraPrefix + "kept"
 	progressName   = extraPrefix + "dist.progress"
@@ -68,12 +69,18 @@ func (sn *snapshot) rewind() {
 	sn.attached = false
 }
 
+// withPrefix returns the tensors whose names start with prefix.
+func (sn *snapshot) withPrefix(prefix string) []worker.Tensor {
+	return slices.DeleteFunc(slices.Clone(sn.tensors), func(t worker.Tensor) bool { return !strings.HasPrefix(t.Name, prefix) })
+}
+
 func (sn *snapshot) Held() (steps int, ok bool) { return sn.progress.Step, sn.progress.Loop > 0 }
 
 func (sn *snapshot) Drop() { *sn = snapshot{roster: sn.roster, live: sn.live} }
 
 func (sn *snapshot) Reload() error {
 	tensors := indexByName(sn.tensors)
+	maps.DeleteFunc(tensors, func(name string, _ worker.Tensor) bool { return strings.HasPrefix(name, undoPrefix) })
 	maps.Copy(tensors, sn.ownGradients())
 	return sn.live.load(tensors, sn.progress.Resumed)
 }

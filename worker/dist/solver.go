@@ -115,6 +115,7 @@ func (s *Solver) Step(model []G.ValueGrad) error {
 		l.pass.observe(&j.state, params)
 		fallthrough
 	default:
+		j.link.read(func(session) { j.snapshot.redoUpdates(params) })
 		clearGradients(params)
 	}
 	return nil

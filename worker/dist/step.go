@@ -23,6 +23,7 @@ type pass struct {
 
 	gradients map[string]worker.Tensor // with padding: what earlier passes have accumulated
 	stepped   bool                     // a solver was called
+	updated   []parameter              // those of all solver calls
 	notFinite *notFinite
 	sketches  []sketch // tensor summaries that a trial pass compares across ranks
 	outcome   worker.Outcome
@@ -68,7 +69,7 @@ func (l *loop) average(solver *Solver, params []parameter) bool {
 	if !p.stepped {
 		own.hash = l.hashBatch(params)
 	}
-	p.stepped = true
+	p.stepped, p.updated = true, append(p.updated, params...)
 	r, _ := j.exchange(own, func(s session, all signals) (err error) {
 		r := result{Call: own.call, NotFinite: p.notFinite}
 		if r.NotFinite == nil && all.notFinite > 0 {
@@ -164,11 +165,14 @@ func (l *loop) endPass(left bool) {
 // collective.
 func (l *loop) commit(s session, all signals, next progress, statistics []byte) (err error) {
 	j, sn, p := l.job, &l.job.snapshot, &l.pass
-	var gradients []worker.Tensor
+	var extra []worker.Tensor
 	if all.flags[flagGradients] {
-		if gradients, err = j.state.gatherGradients(s.comm); err != nil {
+		if extra, err = j.state.gatherGradients(s.comm); err != nil {
 			return err
 		}
+	}
+	if next.loopEnded() {
+		extra = append(extra, l.undoRecords()...)
 	}
 	unpack(j.state.statistics(), statistics)
 	if next.Last = nil; l.kind != implicit {
@@ -177,8 +181,8 @@ func (l *loop) commit(s session, all signals, next progress, statistics []byte) 
 	}
 	began, resized := time.Now(), sn.journal.Resized
 	if !resized {
-		sn.take(next, append(j.state.tensors(), gradients...))
-	} else if err := j.takeFromRank0(s, next, gradients); err != nil { // the program has left the loop, so the step cannot be repeated
+		sn.take(next, append(j.state.tensors(), extra...))
+	} else if err := j.takeFromRank0(s, next, extra); err != nil { // the program has left the loop, so the step cannot be repeated
 		return err
 	}
 	p.outcome.Optimizer += time.Since(began)
@@ -188,7 +192,7 @@ func (l *loop) commit(s session, all signals, next progress, statistics []byte) 
 	if all.flags[flagTrial] && s.Verifies() {
 		l.trialIn = s.Generation()
 	}
-	if gradients != nil {
+	if all.flags[flagGradients] {
 		j.state.restoreGradients(sn.ownGradients())
 	}
 	if !resized { // otherwise the snapshot differs from the program's memory

@@ -227,7 +227,7 @@ func (l *loop) checkData() bool {
 			return nil
 		})
 	}
-	return true
+	return !l.at.loopEnded() || l.repeat(&last, false) // the code after the loop may read this rank's own results
 }
 
 // hashedUpdates is the number of updates at the start of a job in which the ranks check that their batches differ.

@@ -64,7 +64,7 @@ func addJobFlags(env *cli.Env, root *cobra.Command) {
 	f.BoolP("help", "h", false, "show the flags that most jobs need")
 	f.Bool("help-all", false, "show all flags")
 	root.InitDefaultVersionFlag()
-	// Hide all but the most common flags, so that --help fits in 24 lines.
+	// Hide all but the most common flags, so that the flags end within the first 24 lines of --help.
 	for _, rare := range []string{
 		"oversubscribe", "encrypt", "help", "help-all", "version", "env", "file", "ssh", "key", "on", "wait",
 		"discovery-script", "nic", "spread", "checkpoint-keep", "checkpoint-keep-for", "deterministic", "start-timeout",

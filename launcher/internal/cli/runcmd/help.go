@@ -2,10 +2,8 @@ package runcmd
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/launcher/internal/cli"
@@ -22,27 +20,14 @@ const helpTemplate = `{{if .HasParent}}{{or .Long .Short}}
 
 Usage: {{.UseLine}}
 {{else}}Usage: gorun [flags] PROGRAM [ARGS...]          (gorun --help-all: all flags)
-COMMANDS
+       gorun COMMAND [--help]
+
 {{.Long}}
 {{.Example}}
 {{end}}{{if and .HasParent .HasExample}}For example:{{.Example}}
 {{end}}{{if .HasAvailableLocalFlags}}
 {{.LocalFlags.FlagUsages | trimTrailingWhitespaces}}
-{{end}}`
-
-// usageOfAll returns a usage line that lists all commands, wrapped to cmdline.ScreenWidth.
-func usageOfAll(root *cobra.Command) string {
-	var text strings.Builder
-	line := "       gorun {"
-	for _, name := range cmdline.CommandNames(root) {
-		if len(line+name+"|") > cmdline.ScreenWidth {
-			text.WriteString(line + "\n")
-			line = "         "
-		}
-		line += name + "|"
-	}
-	return text.String() + strings.TrimSuffix(line, "|") + "}\n"
-}
+{{end}}{{if not .HasParent}}COMMANDS{{end}}`
 
 // helpCommand returns gorun help COMMAND, which is equivalent to gorun COMMAND --help.
 func helpCommand() *cobra.Command {
@@ -72,20 +57,8 @@ func helpCommand() *cobra.Command {
 
 // showAll prints a summary of every command, and all job flags.
 func showAll(root *cobra.Command) error {
-	out := root.OutOrStdout()
-	const header = "Usage: gorun [flags] PROGRAM [ARGS...]\n       gorun COMMAND [--help]\n\n%s\n%s\n\nCommands:\n"
-	if _, err := fmt.Fprintf(out, header, root.Long, root.Example); err != nil {
-		return err
-	}
-	for _, sub := range root.Commands() {
-		if sub.IsAvailableCommand() {
-			if _, err := fmt.Fprintf(out, "  %-12s %s\n", sub.Name(), sub.Short); err != nil {
-				return err
-			}
-		}
-	}
-	root.Flags().VisitAll(func(f *pflag.Flag) { f.Hidden = false })
-	_, err := fmt.Fprintf(out, "\nFlags:\n%s", root.Flags().FlagUsages())
+	const format = "Usage: gorun [flags] PROGRAM [ARGS...]\n       gorun COMMAND [--help]\n\n%s\n%s\n%s%s"
+	_, err := fmt.Fprintf(root.OutOrStdout(), format, root.Long, root.Example, formatCommands(root), formatFlags(root.Flags()))
 	return err
 }
 

@@ -52,7 +52,7 @@ func Root(env *cli.Env, groups ...func(*cli.Env) []*cobra.Command) *cobra.Comman
 	selector.AddTorchrunFlags(root.Flags()) // added last, so that subcommands share only the other flags
 	root.SetHelpCommand(helpCommand())
 	addCompletionCommand(root)
-	root.SetHelpTemplate(strings.Replace(helpTemplate, "COMMANDS", usageOfAll(root), 1))
+	root.SetHelpTemplate(strings.Replace(helpTemplate, "COMMANDS", formatCommands(root), 1))
 	return root
 }
 

@@ -1,4 +1,4 @@
-// Package plot reads benchmark results and renders them as charts and tables.
+// Package plot (implementation detail) reads benchmark results and renders them as charts and tables.
 package plot
 
 import (

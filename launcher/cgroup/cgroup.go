@@ -1,5 +1,5 @@
-// Package cgroup reports the CPU and memory limits that Linux control groups impose on this process. It forwards to
-// internal/sys/cgroup, which ranks use too.
+// Package cgroup (implementation detail) reports the CPU and memory limits that Linux control groups impose on this
+// process. It forwards to internal/sys/cgroup, which ranks use too.
 package cgroup
 
 import "github.com/gorun-ml/gorun/internal/sys/cgroup"

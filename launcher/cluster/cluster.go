@@ -1,4 +1,5 @@
-// Package cluster implements a pool of hosts that offer slots to jobs and discover each other by gossip.
+// Package cluster (implementation detail) implements a pool of hosts that offer slots to jobs and discover each other
+// by gossip.
 //
 // A Daemon (gorun agent) runs on each host. It offers the host's slots, and starts job agents for clients that hold
 // the cluster key. A job agent is the process that runs one job's ranks on a host. A Client discovers the hosts and

@@ -1,6 +1,6 @@
-// Package hosts determines which hosts a job may use and how many ranks each one runs. It parses host lists,
-// hostfiles and scheduler allocations, and places ranks on hosts. It does no I/O itself: callers supply the
-// environment and the files.
+// Package hosts (implementation detail) determines which hosts a job may use and how many ranks each one runs. It
+// parses host lists, hostfiles and scheduler allocations, and places ranks on hosts. It does no I/O itself: callers
+// supply the environment and the files.
 package hosts
 
 import (

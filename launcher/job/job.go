@@ -1,6 +1,6 @@
-// Package job is the deterministic state machine that supervises a training job. It decides when to start and
-// restart ranks, form a new generation, resize, drain a host, and end the job. A generation is a period with fixed
-// membership.
+// Package job (implementation detail) is the deterministic state machine that supervises a training job. It decides
+// when to start and restart ranks, form a new generation, resize, drain a host, and end the job. A generation is a
+// period with fixed membership.
 //
 // The caller passes each [Event] and the current time to [Job.Handle], and performs the returned [Act] values. The
 // package reads no clock and touches no process, file or socket, so replicas that apply the same events make the

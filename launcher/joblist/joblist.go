@@ -1,5 +1,5 @@
-// Package joblist maintains the list of jobs running on a host, which gorun ps reads. The list is a directory that
-// only the jobs' user can read.
+// Package joblist (implementation detail) maintains the list of jobs running on a host, which gorun ps reads. The list
+// is a directory that only the jobs' user can read.
 package joblist
 
 import (

@@ -1,5 +1,5 @@
-// Package kube generates Kubernetes manifests for training jobs and model servers. It does not contact a cluster,
-// and does not read files, the clock or the environment.
+// Package kube (implementation detail) generates Kubernetes manifests for training jobs and model servers. It does not
+// contact a cluster, and does not read files, the clock or the environment.
 //
 // Errors are worded for the command line and name the flags of gorun kube.
 package kube

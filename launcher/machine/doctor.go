@@ -1,5 +1,5 @@
-// Package machine inspects a host's resources and limits, and diagnoses problems that would prevent ranks from
-// running there.
+// Package machine (implementation detail) inspects a host's resources and limits, and diagnoses problems that would
+// prevent ranks from running there.
 package machine
 
 import (

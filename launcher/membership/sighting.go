@@ -1,4 +1,5 @@
-// Package membership uses gossip (hashicorp/memberlist) to detect hosts that join, fail and leave.
+// Package membership (implementation detail) uses gossip (hashicorp/memberlist) to detect hosts that join, fail and
+// leave.
 package membership
 
 import (

@@ -1,4 +1,4 @@
-// Package private checks and locks the files that one user's gorun processes share.
+// Package private (implementation detail) checks and locks the files that one user's gorun processes share.
 package private
 
 import (

@@ -1,5 +1,5 @@
-// Package process starts, signals and reaps the rank processes on this host, and reads their output. Start with
-// [NewAgent].
+// Package process (implementation detail) starts, signals and reaps the rank processes on this host, and reads their
+// output. Start with [NewAgent].
 package process
 
 import (

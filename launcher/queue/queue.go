@@ -1,4 +1,4 @@
-// Package queue implements fair-share scheduling of the jobs that wait for a cluster's slots.
+// Package queue (implementation detail) implements fair-share scheduling of the jobs that wait for a cluster's slots.
 //
 // There is no central server. Every waiting client fetches the same lists from all hosts and computes the same
 // order. Lists fetched at different times may differ, so two clients may both conclude that they are next. Hosts

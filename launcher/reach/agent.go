@@ -1,5 +1,5 @@
-// Package reach starts and stops a gorun process on remote hosts. It uses ssh, Slurm's srun or, on a platform that
-// starts the nodes itself, the connections that those nodes make to node 0.
+// Package reach (implementation detail) starts and stops a gorun process on remote hosts. It uses ssh, Slurm's srun or,
+// on a platform that starts the nodes itself, the connections that those nodes make to node 0.
 package reach
 
 import (

@@ -1,5 +1,5 @@
-// Package steer is the client for inspecting and controlling running jobs. It implements the commands ps, logs,
-// events, explain, trace, attach, stop, resize and drain.
+// Package steer (implementation detail) is the client for inspecting and controlling running jobs. It implements the
+// commands ps, logs, events, explain, trace, attach, stop, resize and drain.
 //
 // Start with FindHere to list the jobs on this host and Pick to select one. Then pass the result to a function such
 // as Logs, Stop or Resize.

@@ -1,6 +1,6 @@
-// Package sweep implements gorun sweep, a hyperparameter search over a program's command-line flags. It samples
-// trials with TPE or at random, optionally stops poor trials early with ASHA, and runs the trials as gorun jobs.
-// The entry point is Run.
+// Package sweep (implementation detail) implements gorun sweep, a hyperparameter search over a program's command-line
+// flags. It samples trials with TPE or at random, optionally stops poor trials early with ASHA, and runs the trials as
+// gorun jobs. The entry point is Run.
 //
 // Internally, a study decides which trial is next, based only on past events. The runner writes each event to a
 // file before acting on it, and starts a gorun process to train a trial up to each rung.

@@ -1,5 +1,5 @@
-// Package trace merges the flight records of a job's ranks into one timeline in the Chrome trace event format,
-// which Perfetto can open.
+// Package trace (implementation detail) merges the flight records of a job's ranks into one timeline in the Chrome
+// trace event format, which Perfetto can open.
 //
 //	job      │ generation 1                    ▲ saved       │ generation 2
 //	rank 0   │ step 41                 │ step 42

@@ -1,4 +1,5 @@
-// Package view delivers a run's progress to dashboards, trackers and notifiers without ever blocking the job.
+// Package view (implementation detail) delivers a run's progress to dashboards, trackers and notifiers without ever
+// blocking the job.
 //
 // A job produces two streams: steps and events. Each view reads them from its own bounded queue, on its own
 // goroutine. The subpackages implement the views.

@@ -1,4 +1,4 @@
-// Package words formats numbers, durations, command lines and errors for display.
+// Package words (implementation detail) formats numbers, durations, command lines and errors for display.
 package words
 
 import (

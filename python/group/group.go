@@ -1,5 +1,5 @@
-// Package group provides collectives for processes that do their own rendezvous, as those of torch.distributed do.
-// Each process opens a listener, shares its address with the other processes, and joins them.
+// Package group (implementation detail) provides collectives for processes that do their own rendezvous, as those of
+// torch.distributed do. Each process opens a listener, shares its address with the other processes, and joins them.
 package group
 
 import (

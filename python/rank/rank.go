@@ -1,4 +1,4 @@
-// Package rank lets a program in another language act as a rank of a gorun job.
+// Package rank (implementation detail) lets a program in another language act as a rank of a gorun job.
 //
 // A job runs as a series of generations, which are periods with fixed membership. worker.Run calls a training
 // function once per generation. In this package, that function only hands its worker.Session to the other program's

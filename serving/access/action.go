@@ -1,4 +1,4 @@
-// Package access implements role-based access control and rate limiting for served models.
+// Package access (implementation detail) implements role-based access control and rate limiting for served models.
 package access
 
 // An Action is an operation on a model that a role can allow.

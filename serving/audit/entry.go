@@ -1,5 +1,5 @@
-// Package audit writes a tamper-evident audit log. The log is a file of JSON lines, each of which includes the
-// checksum of the previous line.
+// Package audit (implementation detail) writes a tamper-evident audit log. The log is a file of JSON lines, each of
+// which includes the checksum of the previous line.
 package audit
 
 import (

@@ -1,5 +1,5 @@
-// Package baseline records the distributions of a model's inputs and outputs when the model is created. They are
-// the reference for detecting data drift.
+// Package baseline (implementation detail) records the distributions of a model's inputs and outputs when the model is
+// created. They are the reference for detecting data drift.
 package baseline
 
 import (

@@ -1,6 +1,6 @@
-// Package canary implements canary rollouts. It routes a growing fraction of the requests to a candidate version of
-// a model, alongside the served version. The pure function [Decide] chooses whether to raise that fraction or roll
-// back.
+// Package canary (implementation detail) implements canary rollouts. It routes a growing fraction of the requests to a
+// candidate version of a model, alongside the served version. The pure function [Decide] chooses whether to raise that
+// fraction or roll back.
 //
 //	request ─┬─ canary's share ─▶ candidate ── if it fails ─▶ served version
 //	         └─ the rest ───────▶ served version ┄ mirrored ┄▶ candidate, whose response is only compared

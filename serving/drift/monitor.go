@@ -1,5 +1,6 @@
-// Package drift detects data drift by comparing the inputs and outputs of served models with the baselines in their
-// bundles. Rows are counted in the baseline's histogram bins as requests are served, and are never stored.
+// Package drift (implementation detail) detects data drift by comparing the inputs and outputs of served models with
+// the baselines in their bundles. Rows are counted in the baseline's histogram bins as requests are served, and are
+// never stored.
 package drift
 
 import (

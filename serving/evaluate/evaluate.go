@@ -1,4 +1,4 @@
-// Package evaluate scores a version of a bundle on each row of a test set.
+// Package evaluate (implementation detail) scores a version of a bundle on each row of a test set.
 package evaluate
 
 import (

@@ -1,5 +1,5 @@
-// Package explain computes feature attributions: how much each feature of an input row contributed to one value of
-// a model's output. Start with [New] and [Explainer.Explain].
+// Package explain (implementation detail) computes feature attributions: how much each feature of an input row
+// contributed to one value of a model's output. Start with [New] and [Explainer.Explain].
 //
 //	method     models                  the attributions sum to
 //	treeshap   gorun's tree ensembles  the raw score minus its expectation, exactly

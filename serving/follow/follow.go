@@ -1,6 +1,6 @@
-// Package follow serves the model that a registry tag points to, and updates it when the tag moves. A new release
-// takes over either immediately or after a canary trial. On any failure, the current release continues to be
-// served.
+// Package follow (implementation detail) serves the model that a registry tag points to, and updates it when the tag
+// moves. A new release takes over either immediately or after a canary trial. On any failure, the current release
+// continues to be served.
 package follow
 
 import (

@@ -1,5 +1,5 @@
-// Package image builds OCI container images without a container engine. [Write] builds an image that serves a
-// bundle. It has one layer for the statically linked gorun binary and one for the bundle:
+// Package image (implementation detail) builds OCI container images without a container engine. [Write] builds an image
+// that serves a bundle. It has one layer for the statically linked gorun binary and one for the bundle:
 //
 //	/usr/local/bin/gorun    0755
 //	/etc/passwd             the user that the image runs as, 65532

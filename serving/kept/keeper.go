@@ -1,5 +1,5 @@
-// Package kept implements the prediction log. It stores the rows that a server has answered, and joins them with
-// ground-truth labels that arrive later.
+// Package kept (implementation detail) implements the prediction log. It stores the rows that a server has answered,
+// and joins them with ground-truth labels that arrive later.
 //
 //	DIR/MODEL/rows/      id, time, version, answer, outputs and inputs of each row
 //	DIR/MODEL/labelled/  inputs and label, only: a table to train on

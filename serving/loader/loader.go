@@ -1,5 +1,5 @@
-// Package loader keeps a model repository in sync with bundles on disk. It loads new versions and unloads removed
-// ones without interrupting requests.
+// Package loader (implementation detail) keeps a model repository in sync with bundles on disk. It loads new versions
+// and unloads removed ones without interrupting requests.
 package loader
 
 import (

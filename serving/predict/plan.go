@@ -1,7 +1,7 @@
-// Package predict runs batch inference over the rows of a file. The rows are divided into parts, and each part's
-// predictions are written atomically to a separate file. An interrupted run therefore resumes where it stopped, and
-// any number of processes can share the work without losing or duplicating rows. Start with [New], [NewWorker] and
-// [Run].
+// Package predict (implementation detail) runs batch inference over the rows of a file. The rows are divided into
+// parts, and each part's predictions are written atomically to a separate file. An interrupted run therefore resumes
+// where it stopped, and any number of processes can share the work without losing or duplicating rows. Start with
+// [New], [NewWorker] and [Run].
 //
 //	out.csv.parts/plan.json       the input, model and options
 //	out.csv.parts/part-00000003   predictions for rows 3·1024 to 4·1024−1

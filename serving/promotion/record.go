@@ -1,5 +1,5 @@
-// Package promotion moves an alias from one model version to another, subject to a quality gate, and records each
-// move.
+// Package promotion (implementation detail) moves an alias from one model version to another, subject to a quality
+// gate, and records each move.
 //
 // An alias is a tag in an OCI registry. It points to one manifest, and refers to the newest version in that bundle.
 // A record is a DSSE envelope that is attached to that manifest as a referrer. Each record names the previous

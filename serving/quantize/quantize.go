@@ -1,6 +1,6 @@
-// Package quantize performs post-training quantization of ONNX models, to 16-bit weights or to 8-bit matrix
-// multiplications and convolutions. The quantized variants run on the same runtimes as the original. Start with
-// [Apply] or [Request.Make].
+// Package quantize (implementation detail) performs post-training quantization of ONNX models, to 16-bit weights or to
+// 8-bit matrix multiplications and convolutions. The quantized variants run on the same runtimes as the original. Start
+// with [Apply] or [Request.Make].
 package quantize
 
 import (

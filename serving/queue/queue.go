@@ -1,6 +1,6 @@
-// Package queue implements dynamic batching. When a model becomes free, the waiting requests run together as one
-// batch. There is no delay to fill a batch. If a model is free, a request runs on the caller's goroutine, because
-// waking another goroutine can take longer than the model itself.
+// Package queue (implementation detail) implements dynamic batching. When a model becomes free, the waiting requests
+// run together as one batch. There is no delay to fill a batch. If a model is free, a request runs on the caller's
+// goroutine, because waking another goroutine can take longer than the model itself.
 package queue
 
 import (

@@ -1,5 +1,6 @@
-// Package registry pushes bundles to OCI registries and pulls them back, as ModelPack artifacts. Each file is a
-// separate layer, so files that versions share are transferred only once. Start with [Open], [Push] and [Pull].
+// Package registry (implementation detail) pushes bundles to OCI registries and pulls them back, as ModelPack
+// artifacts. Each file is a separate layer, so files that versions share are transferred only once. Start with [Open],
+// [Push] and [Pull].
 //
 //	manifest   application/vnd.cncf.model.manifest.v1+json
 //	├ config   name, version, format

@@ -1,5 +1,5 @@
-// Package repository holds the models that a server serves. Each model can have several versions, which can be
-// replaced while requests are in flight.
+// Package repository (implementation detail) holds the models that a server serves. Each model can have several
+// versions, which can be replaced while requests are in flight.
 package repository
 
 import (

@@ -1,5 +1,5 @@
-// Package rows converts between tensors and row-oriented JSON or CSV. In JSON, each row is a possibly nested array
-// or, for a model with several inputs or outputs, an object of such arrays.
+// Package rows (implementation detail) converts between tensors and row-oriented JSON or CSV. In JSON, each row is a
+// possibly nested array or, for a model with several inputs or outputs, an object of such arrays.
 package rows
 
 import (

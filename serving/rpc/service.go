@@ -1,4 +1,4 @@
-// Package rpc implements the Open Inference Protocol over gRPC.
+// Package rpc (implementation detail) implements the Open Inference Protocol over gRPC.
 package rpc
 
 import (

@@ -1,6 +1,6 @@
-// Package server serves inference requests over HTTP and gRPC. It implements the Open Inference Protocol (KServe
-// V2), the KServe V1 protocol, the routes that cloud platforms require, and OpenAI's text generation API. Create a
-// server with [New] and run it with [Server.Serve] or [Server.ServeRPC].
+// Package server (implementation detail) serves inference requests over HTTP and gRPC. It implements the Open Inference
+// Protocol (KServe V2), the KServe V1 protocol, the routes that cloud platforms require, and OpenAI's text generation
+// API. Create a server with [New] and run it with [Server.Serve] or [Server.ServeRPC].
 package server
 
 import (

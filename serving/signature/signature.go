@@ -1,5 +1,5 @@
-// Package signature signs and verifies bundles with offline keys. A signature covers the names and digests of all
-// of a bundle's files, and uses the format of the model signing tools:
+// Package signature (implementation detail) signs and verifies bundles with offline keys. A signature covers the names
+// and digests of all of a bundle's files, and uses the format of the model signing tools:
 //
 //	model.sig                    a Sigstore bundle, in JSON
 //	└ dsseEnvelope               ECDSA signature over the statement

@@ -1,5 +1,6 @@
-// Package tabular converts table rows to the input of a model that was trained on tabular data. It matches columns
-// by name, and parses numbers, categories and missing values in the same way as training. Start with [For].
+// Package tabular (implementation detail) converts table rows to the input of a model that was trained on tabular data.
+// It matches columns by name, and parses numbers, categories and missing values in the same way as training. Start with
+// [For].
 package tabular
 
 import (

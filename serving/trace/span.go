@@ -1,4 +1,4 @@
-// Package trace exports request spans to an OpenTelemetry collector, as OTLP JSON over HTTP
+// Package trace (implementation detail) exports request spans to an OpenTelemetry collector, as OTLP JSON over HTTP
 // (https://opentelemetry.io/docs/specs/otlp/). It avoids the OpenTelemetry SDK, which would add 20 module
 // dependencies.
 package trace

@@ -1,7 +1,6 @@
-// Package v2 implements the HTTP wire format of the Open Inference Protocol, version 2. Requests and responses are
-// JSON. Tensor data is either inline or, with the binary extension, follows the JSON
-// (https://github.com/kserve/open-inference-protocol,
-// https://docs.nvidia.com/deeplearning/triton-inference-server/).
+// Package v2 (implementation detail) implements the HTTP wire format of the Open Inference Protocol, version 2.
+// Requests and responses are JSON. Tensor data is either inline or, with the binary extension, follows the JSON
+// (https://github.com/kserve/open-inference-protocol, https://docs.nvidia.com/deeplearning/triton-inference-server/).
 package v2
 
 import (

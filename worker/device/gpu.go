@@ -1,5 +1,5 @@
-// Package device trains on CUDA GPUs. It runs compiled programs and optimizer updates on memory that stays resident
-// on the GPU between steps. Start with [Open].
+// Package device (implementation detail) trains on CUDA GPUs. It runs compiled programs and optimizer updates on memory
+// that stays resident on the GPU between steps. Start with [Open].
 //
 // Callers identify device memory by host arrays. [GPU.Hold] gives an array a mirror, a resident device buffer that
 // programs and optimizer updates use instead of the array. Data moves between an array and its mirror only on

@@ -1,5 +1,5 @@
-// Package probe measures the latency and bandwidth between the ranks of a job. It runs for a few milliseconds
-// before training, and times messages both in isolation and with all ranks sending concurrently.
+// Package probe (implementation detail) measures the latency and bandwidth between the ranks of a job. It runs for a
+// few milliseconds before training, and times messages both in isolation and with all ranks sending concurrently.
 //
 // The phases of the measurement are separated by barriers. The results are gathered on rank 0, which fits a
 // topology.Links cost model to them.

@@ -1,5 +1,5 @@
-// Package translate compiles ONNX graphs to gorun's operators. Use [Translate] for inference and [Training] for
-// training. Each family of ONNX operators has its own file, and one table lists them all.
+// Package translate (implementation detail) compiles ONNX graphs to gorun's operators. Use [Translate] for inference
+// and [Training] for training. Each family of ONNX operators has its own file, and one table lists them all.
 //
 // Translation is specialized to fixed input shapes, so everything that depends only on shapes and constants is
 // evaluated at translation time. The rest becomes a program (see package program). Each value is computed in the

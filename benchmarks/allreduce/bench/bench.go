@@ -1,6 +1,6 @@
-// Package bench times in-place float32 all-reduce, with the same method that is used for the libraries it is
-// compared with. It checks the result, warms up, and then times back-to-back calls on every rank, without barriers.
-// The time of an iteration is the time of its slowest rank.
+// Package bench (implementation detail) times in-place float32 all-reduce, with the same method that is used for the
+// libraries it is compared with. It checks the result, warms up, and then times back-to-back calls on every rank,
+// without barriers. The time of an iteration is the time of its slowest rank.
 package bench
 
 import (

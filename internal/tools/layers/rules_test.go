@@ -7,8 +7,8 @@ var architecture = rules{
 		{"development", "Benchmarks, examples, test helpers and tools", patterns{
 			"benchmarks/...", "examples/...", "internal/{testutil,tools}/...", "collective/transport/faulty", testHelpers,
 		}},
-		{"command", "The gorun command and its subcommands", patterns{
-			"launcher/gorun", "launcher/internal/cli/...",
+		{"command", "The gorun command, its subcommands and the module's overview", patterns{
+			"launcher/gorun", "launcher/internal/cli/...", ".",
 		}},
 		{"products", "The launcher, the inference server, classical machine learning and the Python bindings", patterns{
 			"launcher/...", "serving/...", "learn/...", "python/...",

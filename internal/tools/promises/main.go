@@ -12,6 +12,9 @@
 //
 // A listing has one feature per line, like the files in Go's api directory. A change is compatible if the module still
 // has every feature that the release had.
+//
+// The packages that the module's doc.go lists under Implementation must not grow: check also fails if one of them
+// exports a name that is neither in one of the releases nor in unreleased.txt.
 package main
 
 import (
@@ -65,7 +68,7 @@ func checkReleases(dirs []string) error {
 	if err != nil {
 		return err
 	}
-	var problems []error
+	problems := []error{checkExports(m, dirs)}
 	for _, dir := range dirs {
 		if err := checkRelease(m, os.DirFS(dir), programs[dir]); err != nil {
 			problems = append(problems, fmt.Errorf("%s:\n%w", dir, err))

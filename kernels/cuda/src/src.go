@@ -1,4 +1,4 @@
-// Package src embeds the CUDA C source of package cuda's kernels.
+// Package src (implementation detail) embeds the CUDA C source of package cuda's kernels.
 package src
 
 import (

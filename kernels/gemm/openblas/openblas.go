@@ -1,6 +1,5 @@
 //go:build openblas
 
-// Package openblas wraps OpenBLAS's matrix multiplication. Without the build tag openblas, it contains only stubs.
 package openblas
 
 /*

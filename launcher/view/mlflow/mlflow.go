@@ -1,4 +1,4 @@
-// Package mlflow logs a run to an MLflow tracking server through its REST API.
+// Package mlflow (implementation detail) logs a run to an MLflow tracking server through its REST API.
 package mlflow
 
 import (

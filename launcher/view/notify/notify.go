@@ -1,5 +1,5 @@
-// Package notify sends notifications to a webhook or a shell command. It reports a job's lost ranks and hosts, its
-// failure and its end, as well as events that concern a server's models.
+// Package notify (implementation detail) sends notifications to a webhook or a shell command. It reports a job's lost
+// ranks and hosts, its failure and its end, as well as events that concern a server's models.
 package notify
 
 import (

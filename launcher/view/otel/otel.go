@@ -1,5 +1,5 @@
-// Package otel exports a run's metrics and a trace to an OpenTelemetry collector. The trace shows the run's
-// checkpoint saves and its generations (periods with a fixed set of ranks).
+// Package otel (implementation detail) exports a run's metrics and a trace to an OpenTelemetry collector. The trace
+// shows the run's checkpoint saves and its generations (periods with a fixed set of ranks).
 package otel
 
 import (

@@ -1,4 +1,4 @@
-// Package page serves a live web page for a run, and the run's metrics for Prometheus.
+// Package page (implementation detail) serves a live web page for a run, and the run's metrics for Prometheus.
 //
 //	Show ──► state: thinned curves, totals, events ──► /live     what has changed, after each batch
 //	                                               └─► /metrics

@@ -1,4 +1,5 @@
-// Package runs maintains the run history: it records runs in the state directory, lists them and compares them.
+// Package runs (implementation detail) maintains the run history: it records runs in the state directory, lists them
+// and compares them.
 package runs
 
 import (

@@ -1,5 +1,5 @@
-// Package scalars converts a job's per-step metrics into named time series, for views such as TensorBoard and
-// MLflow.
+// Package scalars (implementation detail) converts a job's per-step metrics into named time series, for views such as
+// TensorBoard and MLflow.
 package scalars
 
 import (

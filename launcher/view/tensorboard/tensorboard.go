@@ -1,4 +1,5 @@
-// Package tensorboard writes a run as TensorBoard event files to a directory or an object store.
+// Package tensorboard (implementation detail) writes a run as TensorBoard event files to a directory or an object
+// store.
 package tensorboard
 
 import (

@@ -1,5 +1,5 @@
-// Package onnxruntime runs models with an installed ONNX Runtime library. ONNX Runtime supports all ONNX operators,
-// and its 8-bit matrix multiplication is faster than floating point.
+// Package onnxruntime (implementation detail) runs models with an installed ONNX Runtime library. ONNX Runtime supports
+// all ONNX operators, and its 8-bit matrix multiplication is faster than floating point.
 //
 // [Open] loads the library at run time. This requires the build tag onnxruntime (or gpu), but no C compiler or
 // headers.

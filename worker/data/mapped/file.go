@@ -1,4 +1,5 @@
-// Package mapped memory-maps data files, so that the ranks of a host share one copy in the page cache.
+// Package mapped (implementation detail) memory-maps data files, so that the ranks of a host share one copy in the page
+// cache.
 package mapped
 
 import (

@@ -1,0 +1,3 @@
+// Package openblas (implementation detail) wraps OpenBLAS's matrix multiplication. Without the build tag openblas, it
+// contains only stubs.
+package openblas

@@ -19,7 +19,7 @@ func EventLine(e control.Event) string {
 	case control.EventSaveFailed:
 		return fmt.Sprintf("step %d was not saved: %s", e.Step, e.Detail)
 	case control.EventResize:
-		return "asked to resize: " + e.Detail
+		return "asked to resize " + e.Detail // the detail starts with "(user@host):"
 	case control.EventStop:
 		return "asked to stop: " + e.Detail
 	case control.EventEnd:

@@ -1,6 +1,6 @@
-// Package journal (implementation detail) displays and records a job's output and progress. [Output] multiplexes the ranks' output, gorun's
-// own messages and the live progress line. [MetricsFile] writes per-step metrics. [Server] serves the stored output
-// and events to clients such as gorun logs.
+// Package journal (implementation detail) displays and records a job's output and progress. [Output] multiplexes the
+// ranks' output, gorun's own messages and the live progress line. [MetricsFile] writes per-step metrics. [Server]
+// serves the stored output and events to clients such as gorun logs.
 package journal
 
 import (

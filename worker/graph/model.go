@@ -20,6 +20,7 @@ import (
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/internal/blas"
 	"github.com/gorun-ml/gorun/worker/model"
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/program"
@@ -78,7 +79,7 @@ var gorgoniaMu sync.Mutex
 // parameters and their initial values and to validate the graph. Compile calls build again for each new number of
 // rows. A panic in build, such as one from gorgonia.Must, is returned as an error.
 func New(build func(g *G.ExprGraph, rows int) (Net, error)) (*Model, error) {
-	installBLAS()
+	blas.Install()
 	s := &source{build: build}
 	m, err := model.Freezable(func(frozen func(string) bool) model.Source {
 		return func(rows int, params, states []worker.Tensor) (b *model.Batch, err error) {

@@ -1,4 +1,4 @@
-package graph
+package blas
 
 import (
 	"math/rand/v2"

@@ -1,20 +1,18 @@
-package graph
+package blas
 
 import (
 	"sync"
 
 	"github.com/gorun-ml/gorun/kernels/gemm"
-	"github.com/gorun-ml/gorun/worker/op"
 	"gonum.org/v1/gonum/blas"
 	"gonum.org/v1/gonum/blas/gonum"
-	G "gorgonia.org/gorgonia"
 )
 
 // fastBLAS is gonum's BLAS with gorun's single-precision matrix multiplication.
 type fastBLAS struct{ gonum.Implementation }
 
-// workspaces is a pool of *op.Workspace.
-var workspaces = sync.Pool{New: func() any { return new(op.Workspace) }}
+// workspaces is a pool of *gemm.Workspace.
+var workspaces = sync.Pool{New: func() any { return new(gemm.Workspace) }}
 
 // Sgemm multiplies matrices with gorun's kernels. It leaves empty products and invalid arguments to gonum.
 func (b fastBLAS) Sgemm(tA, tB blas.Transpose, m, n, k int, alpha float32, a []float32, lda int, bb []float32, ldb int, beta float32, c []float32, ldc int) {
@@ -31,8 +29,8 @@ func (b fastBLAS) Sgemm(tA, tB blas.Transpose, m, n, k int, alpha float32, a []f
 		b.Implementation.Sgemm(tA, tB, m, n, k, alpha, a, lda, bb, ldb, beta, c, ldc)
 		return
 	}
-	w := workspaces.Get().(*op.Workspace)
-	gemm.Multiply(&w.Product, gemm.Product{
+	w := workspaces.Get().(*gemm.Workspace)
+	gemm.Multiply(w, gemm.Product{
 		M: m, N: n, K: k, TransA: tA != blas.NoTrans, TransB: tB != blas.NoTrans, Alpha: alpha, Beta: beta,
 		A: a, B: bb, C: c, LDA: lda, LDB: ldb, LDC: ldc,
 	})
@@ -40,11 +38,3 @@ func (b fastBLAS) Sgemm(tA, tB blas.Transpose, m, n, k int, alpha float32, a []f
 }
 
 func known(t blas.Transpose) bool { return t == blas.NoTrans || t == blas.Trans || t == blas.ConjTrans }
-
-// installBLAS makes gorgonia use gorun's matrix multiplication, unless the program selected another BLAS before it
-// created its first model.
-var installBLAS = sync.OnceFunc(func() {
-	if _, stock := G.WhichBLAS().(gonum.Implementation); stock && gemm.Accelerated() {
-		G.Use(fastBLAS{})
-	}
-})

@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/cpu"
 
-	"github.com/gorun-ml/gorun/kernels/internal/processor"
+	"github.com/gorun-ml/gorun/internal/sys/processor"
 )
 
 //go:generate go run ./asm

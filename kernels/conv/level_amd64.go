@@ -3,7 +3,7 @@ package conv
 import (
 	"unsafe"
 
-	"github.com/gorun-ml/gorun/kernels/internal/processor"
+	"github.com/gorun-ml/gorun/internal/sys/processor"
 )
 
 //go:generate go run ./asm

@@ -1,6 +1,6 @@
 package vec
 
-import "github.com/gorun-ml/gorun/kernels/internal/processor"
+import "github.com/gorun-ml/gorun/internal/sys/processor"
 
 //go:generate go run ./asm
 

@@ -1,5 +1,5 @@
-// Command asm generates the assembly for package gemm. The tile kernel is described once and emitted for AVX2 and
-// AVX-512.
+// Command asm generates the assembly for packages gemm and dgemm. The tile kernel is described once and emitted for
+// AVX2 and AVX-512, in float32 and float64.
 package main
 
 import (
@@ -12,7 +12,8 @@ import (
 )
 
 func main() {
-	if err := errors.Join(assembly.Write(generate()), assembly.Write(generateInt8())); err != nil {
+	err := errors.Join(assembly.Write(generate()), assembly.Write(generateInt8()), assembly.Write(generateFloat64()))
+	if err != nil {
 		log.Fatal("asm: ", err)
 	}
 }
@@ -21,13 +22,7 @@ func main() {
 func generate() (assembly.Files, error) {
 	w := &writer{Writer: assembly.New()}
 	for _, width := range []int{assembly.AVX2, assembly.AVX512} {
-		w.Width, w.most = width, assembly.Size{Rows: 6, Vectors: 2}
-		if w.Wide() {
-			w.most = assembly.Size{Rows: 8, Vectors: 3}
-		}
-		w.tile()
-		w.turn()
-		w.copyRows()
+		w.tileAndPacking(width)
 		if !w.Wide() {
 			w.prefetchRows()
 			w.widenRows()
@@ -45,11 +40,23 @@ func generate() (assembly.Files, error) {
 	return files, err
 }
 
+// tileAndPacking sets the vector width, and emits the kernels that float32 and float64 have in common.
+func (w *writer) tileAndPacking(width int) {
+	w.Width, w.most = width, assembly.Size{Rows: 6, Vectors: 2}
+	if w.Wide() {
+		w.most = assembly.Size{Rows: 8, Vectors: 3}
+	}
+	w.tile()
+	w.turn()
+	w.copyRows()
+}
+
 // writer emits the matrix multiplication kernels.
 type writer struct {
 	assembly.Writer
 	assembly.Fields
 	most   assembly.Size // the largest tile, which fills the registers
 	paired bool          // operands are pairs of bfloat16
+	double bool          // elements are float64
 	mask   reg.Register  // mask for the last vector of a row
 }

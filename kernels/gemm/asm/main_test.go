@@ -7,7 +7,7 @@ import (
 )
 
 func TestGeneratedFilesAreCurrent(t *testing.T) {
-	for _, generate := range []func() (assembly.Files, error){generate, generateInt8} {
+	for _, generate := range []func() (assembly.Files, error){generate, generateInt8, generateFloat64} {
 		files, err := generate()
 		if err == nil {
 			err = files.Stale("..")

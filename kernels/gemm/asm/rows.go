@@ -10,7 +10,7 @@ const line = 64
 
 // copyRows emits a kernel that copies short rows. A call per row would cost more than the copy itself.
 func (w *writer) copyRows() {
-	w.Begin("copyRows", "func(dst, src *float32, dstStep, srcStep, rows, vectors int)",
+	w.Begin("copyRows", "func(dst, src *"+w.element().name+", dstStep, srcStep, rows, vectors int)",
 		"copies rows of whole vectors; steps are in bytes.")
 	w.eachVector(func(dst, src, at reg.GPVirtual) {
 		v := w.Vector()

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels/internal/assembly"
 )
 
-// Field offsets in gemm.tile.
+// Field offsets in gemm.tile and dgemm.tile.
 const (
 	atA = 8 * iota
 	atB
@@ -27,8 +27,7 @@ const (
 	atAheadStep
 	atMask
 	atAlpha = atMask + 64
-	atBeta  = atAlpha + 4
-	atReLU  = atBeta + 4
+	atReLU  = atAlpha + 8 // in gemm.tile only
 )
 
 // tile emits the kernel that computes one tile of C, a block that is small enough to be accumulated in registers.
@@ -125,12 +124,12 @@ func (w *writer) depth(label string, d operands, at reg.GPVirtual, sums []reg.Ve
 	}
 	for r := range len(sums) / vectors {
 		one := w.Vector()
-		w.VBROADCASTSS(d.row(r), one)
+		w.element().broadcast(d.row(r), one)
 		for v := range bs {
 			if w.paired {
 				w.multiplyPairs(bs[v], one, sums[r*vectors+v])
 			} else {
-				w.VFMADD231PS(bs[v], one, sums[r*vectors+v])
+				w.element().multiplyAdd(bs[v], one, sums[r*vectors+v])
 			}
 		}
 	}
@@ -145,30 +144,57 @@ func (w *writer) depth(label string, d operands, at reg.GPVirtual, sums []reg.Ve
 // finish scales the sums, adds the previous C and the bias, stores the result, and returns.
 func (w *writer) finish(name string, rows, vectors int, sums []reg.VecVirtual, masked bool) {
 	alpha := w.Vector()
-	w.VBROADCASTSS(w.At(atAlpha), alpha)
+	w.element().broadcast(w.At(atAlpha), alpha)
 	for _, s := range sums {
-		w.VMULPS(alpha, s, s)
+		w.element().multiply(alpha, s, s)
 	}
 	c, cStep := w.GP64(), w.GP64()
 	w.MOVQ(w.At(atCStep), cStep)
 
-	bits := w.GP32()
-	w.MOVL(w.At(atBeta), bits)
-	w.ADDL(bits, bits) // shift out the sign, so that -0 counts as 0
+	atBeta := atAlpha + w.element().bytes
+	w.testZero(atBeta)
 	w.JZ(operand.LabelRef("fresh_" + name))
 	w.MOVQ(w.At(atC), c)
 	beta := w.Vector()
-	w.VBROADCASTSS(w.At(atBeta), beta)
+	w.element().broadcast(w.At(atBeta), beta)
 	for r := range rows {
 		for v := range vectors {
 			old := w.Vector()
 			w.LoadMasked(operand.Mem{Base: c, Disp: v * w.Width}, w.maskOf(v, vectors, masked), old)
-			w.VFMADD231PS(old, beta, sums[r*vectors+v])
+			w.element().multiplyAdd(old, beta, sums[r*vectors+v])
 		}
 		w.ADDQ(cStep, c)
 	}
 	w.Label("fresh_" + name)
 
+	if !w.double {
+		w.biasAndReLU(name, rows, vectors, sums, masked)
+	}
+
+	w.MOVQ(w.At(atC), c)
+	for r := range rows {
+		for v := range vectors {
+			w.StoreMasked(sums[r*vectors+v], w.maskOf(v, vectors, masked), operand.Mem{Base: c, Disp: v * w.Width})
+		}
+		w.ADDQ(cStep, c)
+	}
+	w.End()
+}
+
+// testZero sets the zero flag if the floating-point field at the given offset is 0 or -0. It shifts out the sign.
+func (w *writer) testZero(at int) {
+	if w.double {
+		bits := w.Word(at)
+		w.ADDQ(bits, bits)
+		return
+	}
+	bits := w.GP32()
+	w.MOVL(w.At(at), bits)
+	w.ADDL(bits, bits)
+}
+
+// biasAndReLU adds the bias to float32 sums and applies ReLU, if the tile asks for them.
+func (w *writer) biasAndReLU(name string, rows, vectors int, sums []reg.VecVirtual, masked bool) {
 	bias := w.GP64()
 	w.MOVQ(w.At(atBias), bias)
 	w.TESTQ(bias, bias)
@@ -190,13 +216,4 @@ func (w *writer) finish(name string, rows, vectors int, sums []reg.VecVirtual, m
 		w.VMAXPS(s, zero, s) // this operand order propagates NaN
 	}
 	w.Label("linear_" + name)
-
-	w.MOVQ(w.At(atC), c)
-	for r := range rows {
-		for v := range vectors {
-			w.StoreMasked(sums[r*vectors+v], w.maskOf(v, vectors, masked), operand.Mem{Base: c, Disp: v * w.Width})
-		}
-		w.ADDQ(cStep, c)
-	}
-	w.End()
 }

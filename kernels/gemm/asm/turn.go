@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+
 	"github.com/mmcloughlin/avo/operand"
 	"github.com/mmcloughlin/avo/reg"
 )
@@ -12,20 +14,27 @@ import (
 //	row 1: b0 b1 b2 b3 | row 5: … | …                     →     a1 b1 c1 d1 | e1 … | … | …
 //	row 2: c0 c1 c2 c3 | …                                      a2 b2 c2 d2 | …
 //	row 3: d0 d1 d2 d3 | …                                      a3 b3 c3 d3 | …
+//
+// With float64, a part has two elements, so the kernel transposes two columns at a time.
 func (w *writer) turn() {
-	w.Begin("turn", "func(dst, src *float32, dstStep, srcStep, fours int)", "transposes one row of 4·fours elements per vector lane; steps are in bytes.")
-	dst, dstStep, srcStep, fours := w.Argument("dst"), w.Argument("dstStep"), w.Argument("srcStep"), w.Argument("fours")
-	rows := []reg.GPVirtual{w.Argument("src")} // every fourth row
+	side, count := 4, "fours"
+	if w.double {
+		side, count = 2, "pairs"
+	}
+	w.Begin("turn", fmt.Sprintf("func(dst, src *%s, dstStep, srcStep, %s int)", w.element().name, count),
+		fmt.Sprintf("transposes one row of %d·%s elements per vector lane; steps are in bytes.", side, count))
+	dst, dstStep, srcStep, left := w.Argument("dst"), w.Argument("dstStep"), w.Argument("srcStep"), w.Argument(count)
+	rows := []reg.GPVirtual{w.Argument("src")} // the first row of each part
 	for len(rows) < w.Width/16 {
 		next := w.GP64()
-		w.LEAQ(operand.Mem{Base: rows[len(rows)-1], Index: srcStep, Scale: 4}, next)
+		w.LEAQ(operand.Mem{Base: rows[len(rows)-1], Index: srcStep, Scale: uint8(side)}, next)
 		rows = append(rows, next)
 	}
 	thrice := w.GP64()
 	w.LEAQ(operand.Mem{Base: srcStep, Index: srcStep, Scale: 2}, thrice)
 	w.Label("four")
-	var quarters [4]reg.VecVirtual
-	for i := range quarters {
+	loaded := make([]reg.VecVirtual, side)
+	for i := range loaded {
 		at := func(base reg.GPVirtual) operand.Mem {
 			switch i {
 			case 0:
@@ -44,24 +53,32 @@ func (w *writer) turn() {
 				w.VINSERTF128(operand.U8(k+1), at(row), q, q)
 			}
 		}
-		quarters[i] = q
+		loaded[i] = q
 	}
-	pair := func(instruction func(...operand.Op), x, y reg.VecVirtual) reg.VecVirtual {
-		return w.Binary(instruction, y, x)
-	}
-	lowAB, highAB := pair(w.VUNPCKLPS, quarters[0], quarters[1]), pair(w.VUNPCKHPS, quarters[0], quarters[1])
-	lowCD, highCD := pair(w.VUNPCKLPS, quarters[2], quarters[3]), pair(w.VUNPCKHPS, quarters[2], quarters[3])
-	for _, v := range []reg.VecVirtual{
-		pair(w.VUNPCKLPD, lowAB, lowCD), pair(w.VUNPCKHPD, lowAB, lowCD),
-		pair(w.VUNPCKLPD, highAB, highCD), pair(w.VUNPCKHPD, highAB, highCD),
-	} {
+	for _, v := range w.transposeParts(loaded) {
 		w.VMOVUPS(v, operand.Mem{Base: dst})
 		w.ADDQ(dstStep, dst)
 	}
 	for _, row := range rows {
 		w.ADDQ(operand.U8(16), row)
 	}
-	w.DECQ(fours)
+	w.DECQ(left)
 	w.JNZ(operand.LabelRef("four"))
 	w.End()
+}
+
+// transposeParts transposes the square matrix in each 16-byte part of the registers rows, and returns its columns.
+func (w *writer) transposeParts(rows []reg.VecVirtual) []reg.VecVirtual {
+	pair := func(instruction func(...operand.Op), x, y reg.VecVirtual) reg.VecVirtual {
+		return w.Binary(instruction, y, x)
+	}
+	if w.double {
+		return []reg.VecVirtual{pair(w.VUNPCKLPD, rows[0], rows[1]), pair(w.VUNPCKHPD, rows[0], rows[1])}
+	}
+	lowAB, highAB := pair(w.VUNPCKLPS, rows[0], rows[1]), pair(w.VUNPCKHPS, rows[0], rows[1])
+	lowCD, highCD := pair(w.VUNPCKLPS, rows[2], rows[3]), pair(w.VUNPCKHPS, rows[2], rows[3])
+	return []reg.VecVirtual{
+		pair(w.VUNPCKLPD, lowAB, lowCD), pair(w.VUNPCKHPD, lowAB, lowCD),
+		pair(w.VUNPCKLPD, highAB, highCD), pair(w.VUNPCKHPD, highAB, highCD),
+	}
 }

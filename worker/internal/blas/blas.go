@@ -8,7 +8,7 @@ import (
 	"gonum.org/v1/gonum/blas/gonum"
 )
 
-// fastBLAS is gonum's BLAS with gorun's single-precision matrix multiplication.
+// fastBLAS is gonum's BLAS with gorun's float32 and float64 matrix multiplication.
 type fastBLAS struct{ gonum.Implementation }
 
 // workspaces is a pool of *gemm.Workspace.

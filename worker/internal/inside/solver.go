@@ -7,6 +7,8 @@ import (
 	"unsafe"
 
 	G "gorgonia.org/gorgonia"
+
+	"github.com/gorun-ml/gorun/worker/internal/fused"
 )
 
 // ErrUnknownSolver is returned for a solver that is not one of gorgonia's.
@@ -25,20 +27,22 @@ type Solver struct {
 	fields reflect.Value
 	cache  reflect.Value // a []*struct{ Value, d G.Value } with an entry for each parameter; invalid without moments
 	adamW  *adamW
+	rule   fused.Rule // 0 if the solver has no kernel
 }
 
-// stateFields names the fields that hold a solver's state.
+// stateFields names the fields that hold a solver's state, and the rule that updates it.
 type stateFields struct {
 	rate, counter, cache string
 	moments              int
+	rule                 fused.Rule
 }
 
 var solvers = map[reflect.Type]stateFields{
-	reflect.TypeFor[*G.VanillaSolver]():         {rate: "eta"},
-	reflect.TypeFor[*G.Momentum]():              {rate: "eta", cache: "cache", moments: 1},
-	reflect.TypeFor[*G.RMSPropSolver]():         {rate: "eta", cache: "cache", moments: 1},
-	reflect.TypeFor[*G.AdaGradSolver]():         {rate: "eta", cache: "cache", moments: 1},
-	reflect.TypeFor[*G.AdamSolver]():            {rate: "eta", cache: "cache", moments: 2, counter: "iter"},
+	reflect.TypeFor[*G.VanillaSolver]():         {rate: "eta", rule: fused.Vanilla},
+	reflect.TypeFor[*G.Momentum]():              {rate: "eta", cache: "cache", moments: 1, rule: fused.Momentum},
+	reflect.TypeFor[*G.RMSPropSolver]():         {rate: "eta", cache: "cache", moments: 1, rule: fused.RMSProp},
+	reflect.TypeFor[*G.AdaGradSolver]():         {rate: "eta", cache: "cache", moments: 1, rule: fused.AdaGrad},
+	reflect.TypeFor[*G.AdamSolver]():            {rate: "eta", cache: "cache", moments: 2, counter: "iter", rule: fused.Adam},
 	reflect.TypeFor[*G.BarzilaiBorweinSolver](): {rate: "eta", cache: "prevDV", moments: 2},
 	reflect.TypeFor[*G.AdamW]():                 {rate: "η", moments: 2}, // the rest is in adamW
 }
@@ -50,7 +54,7 @@ func OpenSolver(s G.Solver) (*Solver, error) {
 	if !ok || reflect.ValueOf(s).IsNil() {
 		return nil, fmt.Errorf("solver %T %w", s, ErrUnknownSolver)
 	}
-	opened := &Solver{Moments: names.moments, solver: s, fields: reflect.ValueOf(s).Elem()}
+	opened := &Solver{Moments: names.moments, rule: names.rule, solver: s, fields: reflect.ValueOf(s).Elem()}
 	rate, err := field(opened.fields, names.rate, reflect.TypeFor[float64]())
 	if err != nil {
 		return nil, err
@@ -90,10 +94,14 @@ func checkCache(t reflect.Type) error {
 	return fmt.Errorf("a solver's cache is a %v, not a list of pairs: gorgonia's version is not the one that gorun requires", t)
 }
 
-// Step applies the gradients of model, and zeroes them. It runs gorgonia's code, except for AdamW.
+// Step applies the gradients of model, and zeroes them. The results are gorgonia's, except for AdamW.
+// Vanilla, Momentum, RMSProp, AdaGrad and Adam run as fused kernels, which don't allocate after the first step.
 func (s *Solver) Step(model []G.ValueGrad) error {
 	if s.adamW != nil {
 		return s.adamW.step(s, model)
+	}
+	if s.rule != 0 {
+		return s.stepFused(model)
 	}
 	return s.solver.Step(model)
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/sys/parallel"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 )
 
 // random returns a product with random transposes, strides and factors. The gaps between the rows of A and B hold
@@ -76,7 +77,7 @@ func check(t *testing.T, w *Workspace, p Product) {
 		copy(p.C, before)
 		l.multiply(w, &p)
 		for i, got := range p.C {
-			if !(math.Abs(got-want[i]) <= 1e-12) {
+			if !approx.Equal(got, want[i], 1e-12) {
 				t.Fatalf("%s: C[%d] = %g, want %g", describe(l, p), i, got, want[i])
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"gonum.org/v1/gonum/blas/gonum"
 
 	"github.com/gorun-ml/gorun/internal/sys/parallel"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 )
 
 func randomFloats(r *rand.Rand, n int) []float64 {
@@ -38,7 +39,7 @@ func compareDgemm(t *testing.T, r *rand.Rand) {
 	gonum.Implementation{}.Dgemm(tA, tB, m, n, k, alpha, a, lda, b, ldb, beta, want, ldc)
 	fastBLAS{}.Dgemm(tA, tB, m, n, k, alpha, a, lda, b, ldb, beta, c, ldc)
 	for i := range c {
-		if !(math.Abs(c[i]-want[i]) <= 1e-12) {
+		if !approx.Equal(c[i], want[i], 1e-12) {
 			t.Errorf("%d×%d by %d×%d, %c and %c: element %d is %g, want %g", m, k, k, n, tA, tB, i, c[i], want[i])
 			return
 		}

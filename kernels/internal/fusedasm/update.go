@@ -11,6 +11,7 @@ func (w *writer) momentum() vector {
 func (w *writer) rmsProp() vector {
 	g := w.load("grad")
 	m := w.accumulate("m", "beta1", w.scaled(w.times(g, g), "fresh1"))
+	w.widen = false // m + epsilon is not tiny
 	w.clip(g)
 	inverse := w.over(w.constant("one"), w.root(w.plus(m, w.constant("epsilon"))))
 	change := w.times(inverse, w.scaled(g, "rate"))

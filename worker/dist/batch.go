@@ -41,7 +41,26 @@ type order struct {
 func (j *Job) newBatch(index, size int, o *order, id int) Batch {
 	key := batchKey(o.epoch, id)
 	j.state.seed(key)
-	return Batch{Start: index * size, End: (index + 1) * size, Rand: rand.New(rand.NewPCG(key, 0)), order: o}
+	return Batch{Start: index * size, End: (index + 1) * size, Rand: j.state.generators.next(key), order: o}
+}
+
+// generators is a supply of unused random generators. They are allocated in bulk and never reused, because a program
+// may keep a Batch beyond its step.
+type generators []struct {
+	rand   rand.Rand
+	source rand.PCG
+}
+
+// next removes a generator from the supply, and seeds it.
+func (gs *generators) next(seed uint64) *rand.Rand {
+	if len(*gs) == 0 {
+		*gs = make(generators, 256)
+	}
+	g := &(*gs)[0]
+	*gs = (*gs)[1:]
+	g.source.Seed(seed, 0)
+	g.rand = *rand.New(&g.source)
+	return &g.rand
 }
 
 // batchKey returns the seed for the random numbers of a batch.

@@ -137,7 +137,7 @@ func (j *Job) takeFromRank0(s session, p progress, extra []worker.Tensor) error 
 	if err != nil {
 		return err
 	}
-	tensors, err := transfer.Tensors(s.comm, 0, append(j.state.tensors(), extra...))
+	tensors, err := transfer.Tensors(s.comm, 0, append(j.state.appendTensors(nil), extra...))
 	if err == nil {
 		j.snapshot.take(p, tensors)
 	}

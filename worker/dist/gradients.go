@@ -2,12 +2,12 @@ package dist
 
 import (
 	"bytes"
-	"math"
 	"slices"
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/internal/inside"
 )
 
 // maxGatheredBytes limits the memory in which a snapshot holds every rank's unapplied gradients.
@@ -129,5 +129,5 @@ func finite(v kernels.Vector) bool {
 	if v.Type == kernels.Float32 {
 		return kernels.Finite(kernels.As[float32](v))
 	}
-	return !slices.ContainsFunc(kernels.As[float64](v), func(x float64) bool { return math.IsNaN(x) || math.IsInf(x, 0) })
+	return inside.Finite64(kernels.As[float64](v))
 }

@@ -26,10 +26,15 @@ func (s scalars) with(t worker.Tensor) scalars {
 	if len(t.Data.Bytes) > maxScalarBytes || !strings.HasPrefix(t.Name, keptName) {
 		return s
 	}
+	return s.set(t.Name, t.Data.Bytes)
+}
+
+// set returns s with a copy of value, which overwrites the memory of the name's previous value.
+func (s scalars) set(name string, value []byte) scalars {
 	if s == nil {
 		s = scalars{}
 	}
-	s[t.Name] = bytes.Clone(t.Data.Bytes)
+	s[name] = append(s[name][:0], value...)
 	return s
 }
 
@@ -40,7 +45,8 @@ func scalarsIn(tensors []worker.Tensor) (s scalars) {
 	return s
 }
 
-func (st *state) scalars() (s scalars) {
+// copyScalars returns s with the current values of the small variables.
+func (st *state) copyScalars(s scalars) scalars {
 	for _, v := range st.variables {
 		s = s.with(v.Tensor)
 	}

@@ -1,7 +1,6 @@
 package dist
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 
@@ -44,10 +43,14 @@ func (jn *journal) memory() []byte {
 }
 
 // values returns copies of the results that calls have returned to the program, starting at index from.
-func (jn *journal) values(from int) (values []result) {
+// It overwrites the results in memory.
+func (jn *journal) values(from int, memory []result) []result {
+	values := memory[:0]
 	for _, r := range jn.Results[from:] {
 		if slices.Contains([]callKind{callLoss, callMean, callBroadcast}, r.Call.Kind) {
-			values = append(values, result{Call: r.Call, Data: bytes.Clone(r.Data)})
+			n := len(values)
+			values = resize(values, n+1)
+			values[n] = result{Call: r.Call, Data: append(values[n].Data[:0], r.Data...)}
 		}
 	}
 	return values

@@ -7,22 +7,27 @@ import (
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/collective/transport"
+	"github.com/gorun-ml/gorun/internal/sys/panics"
 	"github.com/gorun-ml/gorun/worker"
 )
 
 // link connects the program's goroutine to worker.Run, which runs on a second goroutine:
 //
-//	program   compute ── do(f) ┄┄┄┄┄┄┄ compute ───────────────── do(f) …
-//	worker    idle ──────────── f ──── idle ── rank lost ── sync ── idle …
+//	program   compute ── do(f) ── compute ───────────────────── do(f) …
+//	worker    idle ─────────────────────── rank lost ── sync ── idle …
 //
-// Only the worker's goroutine uses the session and the snapshot. It uses the program's memory only inside f,
-// while the program waits. So ranks recover, and save emergency checkpoints, even while the program computes.
+// Only the goroutine that holds the session may use it and the snapshot. The program borrows it for the duration of
+// f, which needs no goroutine switch. The worker takes it back when the generation ends. So ranks recover, and save
+// emergency checkpoints, even while the program computes.
 type link struct {
-	requests   chan request
-	ended      chan struct{} // closed when worker.Run has returned
-	joined     atomic.Bool   // the program has made a request, which joins the job
-	closing    atomic.Bool   // the program decides how the process ends
-	generation atomic.Uint64 // of the newest session
+	join       chan bool                // receives true to join the job, or false if the program ends without having joined
+	idle       chan session             // holds the session while no goroutine uses it
+	failed     chan error               // a borrower sends an error instead of returning the session, which ends it
+	last       chan func(session) error // the program's last request, which runs again in every later generation
+	ended      chan struct{}            // closed when worker.Run has returned
+	joined     atomic.Bool              // the program has made a request, and so has sent to join
+	closing    atomic.Bool              // the program decides how the process ends
+	generation atomic.Uint64            // of the newest session
 	status     int
 	exit       func(status int)
 }
@@ -30,19 +35,22 @@ type link struct {
 // session is this rank's worker.Session, with its context, for one generation (a period with fixed membership).
 type session struct {
 	*worker.Session
-	ctx  context.Context
-	comm *collective.Comm // in the order of the program's ranks
+	ctx      context.Context
+	comm     *collective.Comm // in the order of the program's ranks
+	operands *operands
 }
 
-// request is a function that the user's program sends to the goroutine of worker.Run. If it returns an error, the
-// session ends.
-type request struct {
-	run  func(session) error // nil if the program ends without having joined the job
-	done chan error          // nil for the program's last request, which runs again in every later generation
+// operands is the memory for a step's small all-reduces. Local variables would escape to the heap.
+type operands struct {
+	signals signalVector
+	sums    [2]float64
 }
 
 func newLink(snap *snapshot, background func(func(context.Context) error) int, exit func(int)) *link {
-	l := &link{requests: make(chan request), ended: make(chan struct{}), exit: exit}
+	l := &link{
+		join: make(chan bool, 1), idle: make(chan session, 1), failed: make(chan error, 1),
+		last: make(chan func(session) error, 1), ended: make(chan struct{}), exit: exit,
+	}
 	go func() { // joined by finish, unless it ends the process
 		defer close(l.ended)
 		l.status = background(func(ctx context.Context) error { return l.run(ctx, snap) })
@@ -54,18 +62,17 @@ func newLink(snap *snapshot, background func(func(context.Context) error) int, e
 }
 
 // run is the body of the worker's goroutine. It joins the job when the program's first request arrives, and then
-// serves requests, across recoveries.
+// lends the program the session of each generation.
 func (l *link) run(ctx context.Context, snap *snapshot) error {
-	var next *request
 	select {
-	case r := <-l.requests:
-		next = &r
+	case join := <-l.join:
+		if !join {
+			return nil
+		}
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	if next.run == nil {
-		return nil
-	}
+	var last func(session) error
 	return worker.Run(ctx, &worker.State{Foreign: snap}, func(ctx context.Context, s *worker.Session) error {
 		comm, err := snap.synchronize(s)
 		if err != nil {
@@ -78,48 +85,73 @@ func (l *link) run(ctx context.Context, snap *snapshot) error {
 			return err
 		}
 		l.generation.Store(s.Generation())
-		for {
-			if next == nil {
-				select {
-				case r := <-l.requests:
-					next = &r
-				case <-ctx.Done():
-					return context.Cause(ctx)
-				}
-			}
-			err := next.run(session{s, ctx, comm})
-			if next.done == nil {
-				return err
-			}
-			next.done <- err
-			next = nil
-			if err != nil {
+		current := session{s, ctx, comm, new(operands)}
+		if last == nil {
+			if last, err = l.lend(current); err != nil {
 				return err
 			}
 		}
+		return last(current)
 	})
 }
 
-// try runs f on the goroutine of worker.Run, and returns f's error. If no session is active, f runs in the next
-// one. The result alive is false if worker.Run returned before f finished.
-func (l *link) try(f func(session) error) (alive bool, err error) {
-	l.joined.Store(true)
-	r := request{f, make(chan error, 1)}
+// lend lets other goroutines borrow s until it ends or the program makes its last request. When lend returns, no
+// other goroutine holds s. It may return both a request and an error.
+func (l *link) lend(s session) (last func(session) error, err error) {
+	l.idle <- s
 	select {
-	case l.requests <- r:
-	case <-l.ended:
-		return false, nil
+	case err = <-l.failed:
+		return nil, err
+	case last = <-l.last:
+	case <-s.ctx.Done():
+		err = context.Cause(s.ctx)
 	}
 	select {
-	case err := <-r.done:
-		return true, err
-	case <-l.ended:
-		return false, nil
+	case <-l.idle:
+	case err = <-l.failed:
+	}
+	return last, err
+}
+
+// borrow waits for a session that has not ended. It reports false if worker.Run has returned.
+func (l *link) borrow() (session, bool) {
+	if !l.joined.Swap(true) {
+		l.join <- true
+	}
+	for {
+		select {
+		case s := <-l.idle:
+			if s.ctx.Err() == nil {
+				return s, true
+			}
+			l.failed <- context.Cause(s.ctx)
+		case <-l.ended:
+			return session{}, false
+		}
 	}
 }
 
-// do runs f on the goroutine of worker.Run, which owns the session, and reports whether f succeeded. If f fails, do
-// returns only once the job has recovered.
+// try runs f with the session, and returns f's error, which ends the session. If no session is active, f runs in the
+// next one. The result alive is false if worker.Run has returned, so that f could not run.
+func (l *link) try(f func(session) error) (alive bool, err error) {
+	s, alive := l.borrow()
+	if !alive {
+		return false, nil
+	}
+	defer func() {
+		if value := recover(); value != nil {
+			err = panics.New(value) // worker.Run resumes the panic after the emergency checkpoint
+		}
+		if err != nil {
+			l.failed <- err
+		} else {
+			l.idle <- s
+		}
+	}()
+	return true, f(s)
+}
+
+// do runs f with the session, and reports whether f succeeded. If f fails, do returns only once the job has recovered.
 func (l *link) do(f func(session) error) bool {
 	alive, err := l.try(f)
 	if !alive {
@@ -137,8 +169,7 @@ func (l *link) retry(f func(session) error) {
 	}
 }
 
-// read runs f on the goroutine of worker.Run, the only goroutine that may use the session and the snapshot of the
-// training state. f must not communicate with other ranks.
+// read runs f with exclusive access to the session and the snapshot. f must not communicate with other ranks.
 func (l *link) read(f func(session)) {
 	l.do(func(s session) error {
 		f(s)
@@ -154,16 +185,13 @@ func (l *link) fail(err error) { l.retry(func(session) error { return err }) }
 func (l *link) abort(err error) { l.finish(func(session) error { return err }) }
 
 // finish sends the program's last request to the worker's goroutine, waits for worker.Run to return, and returns
-// the process's exit status.
+// the process's exit status. It must be called at most once.
 func (l *link) finish(last func(session) error) (status int) {
 	l.closing.Store(true)
-	if !l.joined.Load() {
-		last = nil
+	if !l.joined.Swap(true) {
+		l.join <- false
 	}
-	select {
-	case l.requests <- request{run: last}:
-	case <-l.ended:
-	}
+	l.last <- last
 	<-l.ended
 	return l.status
 }

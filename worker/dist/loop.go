@@ -3,6 +3,8 @@ package dist
 import (
 	"iter"
 	"maps"
+
+	"github.com/gorun-ml/gorun/worker"
 )
 
 // loop holds the state of one training loop.
@@ -20,6 +22,11 @@ type loop struct {
 	trialIn     uint64   // the generation whose ranks have agreed to compare their data now, or 0
 	pass        pass
 	order       *order
+
+	// Memory that each step reuses.
+	scalars   scalars    // for pass.record
+	committed passRecord // the snapshot's progress.Last points to it, so only commit may change it
+	tensors   []worker.Tensor
 }
 
 type loopKind int
@@ -139,8 +146,9 @@ func (l *loop) skip() {
 func (l *loop) beginPass() (index int) {
 	j, at := l.job, l.at
 	index, busy := at.batchOf(j.rank, j.size)
-	l.pass = pass{padding: !busy, cursor: j.cursor, record: passRecord{
-		Loop: l.number, Step: at.Step, Epoch: at.Epoch, EpochsBefore: at.EpochsBefore, Sample: at.Batch * l.batchSize, Scalars: j.state.scalars(),
+	l.scalars = j.state.copyScalars(l.scalars)
+	l.pass = pass{padding: !busy, cursor: j.cursor, updated: l.pass.updated[:0], record: passRecord{
+		Loop: l.number, Step: at.Step, Epoch: at.Epoch, EpochsBefore: at.EpochsBefore, Sample: at.Batch * l.batchSize, Scalars: l.scalars,
 	}}
 	if !busy {
 		l.pass.gradients = j.state.saveGradients()

@@ -89,6 +89,8 @@ const (
 	firstFlag
 )
 
+type signalVector [firstFlag + len(flags{})]int64
+
 // meet is a barrier that also checks that all ranks have reached the same call, such as Solver.Step or Job.Loss. It
 // is collective.
 //
@@ -96,10 +98,11 @@ const (
 // error. The user's program is then probably returning an error of its own, which is more useful to report than the
 // mismatch.
 func (j *Job) meet(s session, own signal) (signals, error) {
-	defer j.startWaiting(s)()
+	defer j.stopWaiting(s, time.Now(), j.startWaiting(s))
 	tagged := func(value int64) int64 { return value<<32 | int64(j.rank) } // identifies the rank that holds the maximum
 	kind, name := tagged(int64(own.call.Kind)), int64(crc32.ChecksumIEEE([]byte(own.call.Name)))
-	all := [firstFlag + len(flags{})]int64{
+	all := &s.operands.signals
+	*all = signalVector{
 		highestCall: kind, lowestCall: -kind, highestName: name, lowestName: -name,
 		highestNotFinite: tagged(int64(own.notFinite)),
 		highestHash:      int64(own.hash), lowestHash: -int64(own.hash),
@@ -162,23 +165,23 @@ func (j *Job) handleMismatch(s session, own call, a, b int64, anyLeaves bool) er
 	return err
 }
 
-// startWaiting reports that this rank waits for the others, until the returned function is called. In a loop's
-// body, a rank that keeps the others waiting is a straggler. Elsewhere it has outsideLoopGrace.
-func (j *Job) startWaiting(s session) (stop func()) {
-	l, began := j.loop, time.Now()
-	var impatient *time.Timer
-	if l != nil && l.entered && l.kind != implicit {
+// startWaiting reports that this rank waits for the others. In a loop's body, a rank that keeps the others waiting
+// is a straggler. Elsewhere it has outsideLoopGrace, and startWaiting returns the timer for that period.
+func (j *Job) startWaiting(s session) (grace *time.Timer) {
+	if l := j.loop; l != nil && l.entered && l.kind != implicit {
 		s.Waiting(true)
-	} else {
-		impatient = time.AfterFunc(outsideLoopGrace, func() { s.Waiting(true) })
+		return nil
 	}
-	return func() {
-		if impatient != nil {
-			impatient.Stop()
-		}
-		s.Waiting(false)
-		if l != nil {
-			l.pass.outcome.Wait += time.Since(began)
-		}
+	return time.AfterFunc(outsideLoopGrace, func() { s.Waiting(true) })
+}
+
+// stopWaiting undoes startWaiting, and adds the wait to the step's timings.
+func (j *Job) stopWaiting(s session, began time.Time, grace *time.Timer) {
+	if grace != nil {
+		grace.Stop()
+	}
+	s.Waiting(false)
+	if j.loop != nil {
+		j.loop.pass.outcome.Wait += time.Since(began)
 	}
 }

@@ -37,28 +37,42 @@ type snapshot struct {
 	roster   roster
 	live     *state
 	attached bool // the program has continued from this snapshot
+	encoded  encodedSnapshot
+}
+
+// encodedSnapshot is the memory for the result of snapshot.Tensors, which ranks compare in every step.
+type encodedSnapshot struct {
+	tensors  []worker.Tensor
+	counters []int64
+	details  bytes.Buffer
+	lengths  []int // backs the shapes of the tensors that add appends
+}
+
+// add appends a one-dimensional tensor.
+func (e *encodedSnapshot) add(name string, data kernels.Vector) {
+	n := len(e.lengths)
+	e.lengths = append(e.lengths, data.Len())
+	e.tensors = append(e.tensors, worker.Tensor{Name: name, Shape: slices.Clip(e.lengths[n:]), Data: data})
 }
 
 // take copies tensors into the snapshot, and reuses its memory. If p is in the next loop, the current one becomes
 // part of the history.
 func (sn *snapshot) take(p progress, tensors []worker.Tensor) {
 	if p.Loop > sn.progress.Loop {
-		sn.history.add(sn.progress, scalarsIn(sn.tensors), sn.journal.values(0))
+		sn.history.add(sn.progress, scalarsIn(sn.tensors), sn.journal.values(0, nil))
 	}
-	copies := make([]worker.Tensor, len(tensors))
+	clear(sn.tensors[min(len(tensors), len(sn.tensors)):]) // frees their memory
+	sn.tensors = resize(sn.tensors, len(tensors))
 	for i, t := range tensors {
-		var memory []byte
-		if i < len(sn.tensors) && sn.tensors[i].Name == t.Name {
-			memory = sn.tensors[i].Data.Bytes
+		held := &sn.tensors[i]
+		if held.Name != t.Name || len(held.Data.Bytes) != len(t.Data.Bytes) || !slices.Equal(held.Shape, t.Shape) {
+			held.Name, held.Shape, held.Data.Bytes = t.Name, slices.Clone(t.Shape), allocate(len(t.Data.Bytes))
 		}
-		if len(memory) != len(t.Data.Bytes) {
-			memory = allocate(len(t.Data.Bytes))
-		}
-		copy(memory, t.Data.Bytes)
-		copies[i] = worker.Tensor{Name: t.Name, Shape: slices.Clone(t.Shape), Data: kernels.Vector{Type: t.Data.Type, Bytes: memory}}
+		held.Data.Type = t.Data.Type
+		copy(held.Data.Bytes, t.Data.Bytes)
 	}
 	p.Serial = sn.progress.Serial
-	sn.progress, sn.tensors = p, copies
+	sn.progress = p
 	sn.rewind()
 }
 
@@ -86,17 +100,19 @@ func (sn *snapshot) Reload() error {
 }
 
 func (sn *snapshot) Tensors() ([]worker.Tensor, error) {
-	var counters []int64
+	e := &sn.encoded
+	e.tensors, e.counters, e.lengths = append(e.tensors[:0], sn.tensors...), e.counters[:0], e.lengths[:0]
 	for _, n := range sn.progress.counters() {
-		counters = append(counters, int64(*n))
+		e.counters = append(e.counters, int64(*n))
 	}
-	details, err := json.Marshal(sn.progress.loopDetails)
-	tensors := append(slices.Clip(sn.tensors),
-		worker.Tensor{Name: progressName, Shape: []int{len(counters)}, Data: kernels.Of(counters)}, bytesTensor(detailsName, details))
+	e.add(progressName, kernels.Of(e.counters))
+	e.details.Reset()
+	err := json.NewEncoder(&e.details).Encode(&sn.progress.loopDetails)
+	e.add(detailsName, kernels.Of(bytes.TrimSpace(e.details.Bytes())))
 	if len(sn.history.encoded) > 0 {
-		tensors = append(tensors, bytesTensor(historyName, sn.history.encoded))
+		e.add(historyName, kernels.Of(sn.history.encoded))
 	}
-	return tensors, err
+	return e.tensors, err
 }
 
 func bytesTensor(name string, data []byte) worker.Tensor {

@@ -22,6 +22,15 @@ type Solver struct {
 	number  int            // the index in state.solvers
 	weights []*variable
 	order   []string // the weights' names, in the order of the solver's moments; nil before the first step
+	listed  solverTensors
+	scratch stepScratch
+}
+
+// stepScratch holds the slices that each call of Solver.Step reuses.
+type stepScratch struct {
+	params, sorted, ordered []parameter // in the order of the call, of the names, and of the moments
+	grads                   []kernels.Vector
+	model                   []G.ValueGrad
 }
 
 // Solver wraps solver so that it averages gradients across ranks. learnables must be G.Nodes or []G.ValueGrad, with
@@ -135,11 +144,12 @@ func clearGradients(params []parameter) {
 }
 
 // parameters looks up the variables and gradients of model. A gradient that this process has never computed, which
-// may be the case only on a replacement rank, is zero.
+// may be the case only on a replacement rank, is zero. The result is valid until the next call.
 func (s *Solver) parameters(model []G.ValueGrad) []parameter {
 	st := &s.job.state
 	st.refresh()
-	params, missing := make([]parameter, len(model)), 0
+	s.scratch.params = resize(s.scratch.params, len(model))
+	params, missing := s.scratch.params, 0
 	for i, w := range model {
 		p, data := parameter{learnable: w}, vector(w.Value())
 		if i < len(s.weights) && s.weights[i].is(data) {
@@ -166,7 +176,9 @@ func (s *Solver) parameters(model []G.ValueGrad) []parameter {
 // update averages the gradients of params over all ranks, and applies them if they are finite.
 func (s *Solver) update(params []parameter) {
 	l := s.job.loop
-	sorted := slices.SortedStableFunc(slices.Values(params), func(a, b parameter) int { return compareNames(a.variable, b.variable) })
+	s.scratch.sorted = append(s.scratch.sorted[:0], params...)
+	sorted := s.scratch.sorted
+	slices.SortStableFunc(sorted, func(a, b parameter) int { return compareNames(a.variable, b.variable) })
 	if !l.average(s, sorted) {
 		clearGradients(params)
 		return
@@ -176,7 +188,8 @@ func (s *Solver) update(params []parameter) {
 	if s.inside != nil {
 		step, params = s.inside.Step, s.inMomentOrder(params, sorted)
 	}
-	model := make([]G.ValueGrad, len(params))
+	s.scratch.model = resize(s.scratch.model, len(params))
+	model := s.scratch.model
 	for i, p := range params {
 		model[i] = p.learnable
 	}
@@ -201,7 +214,8 @@ func (s *Solver) inMomentOrder(params, sorted []parameter) []parameter {
 			s.order = append(s.order, p.Name)
 		}
 	}
-	ordered := make([]parameter, len(s.order))
+	s.scratch.ordered = resize(s.scratch.ordered, len(s.order))
+	ordered := s.scratch.ordered
 	for i, name := range s.order {
 		k, found := slices.BinarySearchFunc(sorted, name, func(p parameter, name string) int { return strings.Compare(p.Name, name) })
 		if !found || len(params) != len(s.order) {

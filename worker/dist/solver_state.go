@@ -3,6 +3,7 @@ package dist
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/gorun-ml/gorun/kernels"
@@ -11,26 +12,53 @@ import (
 	"gorgonia.org/tensor"
 )
 
-// tensors returns the solver's state: its counters, the moments of each parameter, and their order.
-func (s *Solver) tensors() []worker.Tensor {
+// solverTensors caches the tensors of a solver's state, so that a step formats no names.
+type solverTensors struct {
+	counters, order worker.Tensor
+	moments         []worker.Tensor
+}
+
+// appendTensors appends the solver's state: its counters, the moments of each parameter, and their order. The tensors
+// are valid until the next call.
+func (s *Solver) appendTensors(all []worker.Tensor) []worker.Tensor {
 	if s.inside == nil {
-		return nil
+		return all
 	}
-	counters := []float64{*s.inside.Rate, s.rate, 0}
+	all = append(all, s.countersTensor())
+	all = append(all, s.momentTensors()...)
+	if s.order == nil {
+		return all
+	}
+	if s.listed.order.Name == "" {
+		s.listed.order = bytesTensor(s.orderName(), []byte(strings.Join(s.order, "\x00")))
+	}
+	return append(all, s.listed.order)
+}
+
+func (s *Solver) countersTensor() worker.Tensor {
+	t := &s.listed.counters
+	if t.Name == "" {
+		*t = worker.Tensor{Name: s.countersName(), Shape: []int{3}, Data: kernels.Of(make([]float64, 3))}
+	}
+	counters := kernels.As[float64](t.Data)
+	counters[0], counters[1] = *s.inside.Rate, s.rate
 	if s.inside.Counter != nil {
 		counters[2] = float64(*s.inside.Counter)
 	}
-	all := []worker.Tensor{{Name: s.countersName(), Shape: []int{len(counters)}, Data: kernels.Of(counters)}}
-	for i := range s.inside.Params() {
-		for k := range s.inside.Moments {
-			moment := s.inside.Moment(i, k)
-			all = append(all, worker.Tensor{Name: s.momentName(i, k), Shape: shapeOf(moment.Shape(), vector(moment)), Data: vector(moment)})
+	return *t
+}
+
+func (s *Solver) momentTensors() []worker.Tensor {
+	s.listed.moments = resize(s.listed.moments, s.inside.Params()*s.inside.Moments)
+	for i := range s.listed.moments {
+		param, k := i/s.inside.Moments, i%s.inside.Moments
+		t, moment := &s.listed.moments[i], s.inside.Moment(param, k)
+		t.Data = vector(moment)
+		if t.Name == "" || !slices.Equal(t.Shape, moment.Shape()) {
+			t.Name, t.Shape = s.momentName(param, k), shapeOf(moment.Shape(), t.Data)
 		}
 	}
-	if s.order != nil {
-		all = append(all, bytesTensor(s.orderName(), []byte(strings.Join(s.order, "\x00"))))
-	}
-	return all
+	return s.listed.moments
 }
 
 func (s *Solver) orderName() string { return fmt.Sprintf("%s%d.order", solverPrefix, s.number) }
@@ -69,7 +97,7 @@ func (s *Solver) load(tensors map[string]worker.Tensor, resumed bool) error {
 	if s.inside.Counter != nil {
 		*s.inside.Counter = int(counters[2])
 	}
-	s.order = nil
+	s.order, s.listed = nil, solverTensors{}
 	if t, ok := tensors[s.orderName()]; ok {
 		s.order = strings.Split(string(t.Data.Bytes), "\x00")
 		delete(tensors, t.Name)

@@ -28,6 +28,8 @@ type state struct {
 	operators map[G.Op]bool // stateful operators found in the variables' graphs
 	averaged  []*variable   // running statistics, which each rank updates from its own batch
 	dropouts  []*rand.PCG
+
+	generators generators // for Batch.Rand
 }
 
 // variable is a weight, or a value that the program has passed to Keep.
@@ -185,16 +187,15 @@ func (st *state) refresh() {
 	}
 }
 
-// tensors returns all variables and solver state that a snapshot holds. The tensors alias the program's live
+// appendTensors appends the variables and solver state that a snapshot holds. The tensors alias the program's live
 // memory.
-func (st *state) tensors() []worker.Tensor {
+func (st *state) appendTensors(all []worker.Tensor) []worker.Tensor {
 	st.refresh()
-	var all []worker.Tensor
 	for _, v := range st.byName {
 		all = append(all, v.Tensor)
 	}
 	for _, s := range st.solvers {
-		all = append(all, s.tensors()...)
+		all = s.appendTensors(all)
 	}
 	return all
 }

@@ -57,7 +57,8 @@ func (l *loop) share() float64 {
 // reports false if a gradient on any rank is not finite. params must be in order of name.
 func (l *loop) average(solver *Solver, params []parameter) bool {
 	j, p := l.job, &l.pass
-	grads := make([]kernels.Vector, len(params))
+	solver.scratch.grads = resize(solver.scratch.grads, len(params))
+	grads := solver.scratch.grads
 	for i, param := range params {
 		if grads[i] = param.grad; p.padding {
 			param.restoreGradient(param.grad, p.gradients)
@@ -176,12 +177,12 @@ func (l *loop) commit(s session, all signals, next progress, statistics []byte) 
 	}
 	unpack(j.state.statistics(), statistics)
 	if next.Last = nil; l.kind != implicit {
-		p.record.Results = sn.journal.values(p.cursor)
-		next.Last = new(p.record)
+		next.Last = l.recordPass()
 	}
 	began, resized := time.Now(), sn.journal.Resized
 	if !resized {
-		sn.take(next, append(j.state.tensors(), extra...))
+		l.tensors = j.state.appendTensors(l.tensors[:0])
+		sn.take(next, append(l.tensors, extra...))
 	} else if err := j.takeFromRank0(s, next, extra); err != nil { // the program has left the loop, so the step cannot be repeated
 		return err
 	}
@@ -199,6 +200,23 @@ func (l *loop) commit(s session, all signals, next progress, statistics []byte) 
 		j.attach(s)
 	}
 	return nil
+}
+
+// recordPass adds the results of the pass's calls to its record, and returns a copy for the next snapshot. The copy
+// overwrites the current snapshot's, unless taking the next one needs communication and so may fail.
+func (l *loop) recordPass() *passRecord {
+	jn, p, last := &l.job.snapshot.journal, &l.pass, &l.committed
+	if jn.Resized {
+		last = new(passRecord)
+	}
+	p.record.Results = jn.values(p.cursor, last.Results)
+	copied := last.Scalars
+	for name, value := range p.record.Scalars {
+		copied = copied.set(name, value)
+	}
+	*last = p.record
+	last.Scalars = copied
+	return last
 }
 
 // endStep tells the session that the job is at position next. The session may then report the step, save a

@@ -47,7 +47,7 @@ func (j *Job) Mean(name string, value, weight float64) float64 {
 
 func (j *Job) mean(c call, value, weight float64) float64 {
 	data, ok := j.share(c, func(s session) ([]byte, error) {
-		sums := []float64{0, weight}
+		sums := append(s.operands.sums[:0], 0, weight)
 		if weight > 0 {
 			sums[0] = value * weight
 		}
@@ -55,7 +55,7 @@ func (j *Job) mean(c call, value, weight float64) float64 {
 		if j.loop == nil && s.Size() < j.size {
 			s.Log("warning: the mean %q has the values of only %d of %d ranks, because a rank was lost and not replaced", c.Name, s.Size(), j.size)
 		}
-		return binary.LittleEndian.AppendUint64(allocate(8)[:0], math.Float64bits(sums[0]/sums[1])), err
+		return binary.LittleEndian.AppendUint64(reserve(j.snapshot.journal.memory(), 8), math.Float64bits(sums[0]/sums[1])), err
 	})
 	if !ok {
 		return value

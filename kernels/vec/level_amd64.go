@@ -60,6 +60,11 @@ var inAVX2 = &level{
 	dropout:          dropoutAVX2,
 	dots:             dotsAVX2,
 	squaredDistances: squaredDistancesAVX2,
+	less:             lessAVX2,
+	lessEqual:        lessEqualAVX2,
+	equal:            equalAVX2,
+	notEqual:         notEqualAVX2,
+	maxPool:          maxPoolAVX2,
 }
 
 var inAVX512 = &level{
@@ -107,4 +112,9 @@ var inAVX512 = &level{
 	dropout:          dropoutAVX512,
 	dots:             dotsAVX512,
 	squaredDistances: squaredDistancesAVX512,
+	less:             lessAVX512,
+	lessEqual:        lessEqualAVX512,
+	equal:            equalAVX512,
+	notEqual:         notEqualAVX512,
+	maxPool:          maxPoolAVX512,
 }

@@ -37,6 +37,12 @@ var inGo = &level{
 	siluGradient:     derivative(siluGradient),
 	softmaxGradient:  portableSoftmaxGradient,
 
+	less:      combination(func(x, y float32) float32 { return truth(x < y) }),
+	lessEqual: combination(func(x, y float32) float32 { return truth(x <= y) }),
+	equal:     combination(func(x, y float32) float32 { return truth(x == y) }),
+	notEqual:  combination(func(x, y float32) float32 { return truth(x != y) }),
+	maxPool:   portableMaxPool,
+
 	scale: func(dst, x *float32, a float32, n int) {
 		d, xs := slice(dst, n), slice(x, n)
 		for i, v := range xs {

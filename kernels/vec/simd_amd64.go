@@ -219,6 +219,31 @@ func dotsAVX2(dst *float32, x *float32, rows *float32, which *int32, count int, 
 //go:noescape
 func squaredDistancesAVX2(dst *float32, x *float32, rows *float32, which *int32, count int, n int)
 
+// lessAVX2 computes 1 where x < y, and 0 elsewhere.
+//
+//go:noescape
+func lessAVX2(dst *float32, x *float32, y *float32, n int)
+
+// lessEqualAVX2 computes 1 where x ≤ y, and 0 elsewhere.
+//
+//go:noescape
+func lessEqualAVX2(dst *float32, x *float32, y *float32, n int)
+
+// equalAVX2 computes 1 where x = y, and 0 elsewhere.
+//
+//go:noescape
+func equalAVX2(dst *float32, x *float32, y *float32, n int)
+
+// notEqualAVX2 computes 1 where x ≠ y, and 0 elsewhere.
+//
+//go:noescape
+func notEqualAVX2(dst *float32, x *float32, y *float32, n int)
+
+// maxPoolAVX2 computes rows of maxima of 2 × 2 windows, and their indices. x[0] has the index first.
+//
+//go:noescape
+func maxPoolAVX2(dst *float32, indices *float32, x *float32, first int, rows int, width int)
+
 // expAVX512 computes eˣ.
 //
 //go:noescape
@@ -433,3 +458,28 @@ func dotsAVX512(dst *float32, x *float32, rows *float32, which *int32, count int
 //
 //go:noescape
 func squaredDistancesAVX512(dst *float32, x *float32, rows *float32, which *int32, count int, n int)
+
+// lessAVX512 computes 1 where x < y, and 0 elsewhere.
+//
+//go:noescape
+func lessAVX512(dst *float32, x *float32, y *float32, n int)
+
+// lessEqualAVX512 computes 1 where x ≤ y, and 0 elsewhere.
+//
+//go:noescape
+func lessEqualAVX512(dst *float32, x *float32, y *float32, n int)
+
+// equalAVX512 computes 1 where x = y, and 0 elsewhere.
+//
+//go:noescape
+func equalAVX512(dst *float32, x *float32, y *float32, n int)
+
+// notEqualAVX512 computes 1 where x ≠ y, and 0 elsewhere.
+//
+//go:noescape
+func notEqualAVX512(dst *float32, x *float32, y *float32, n int)
+
+// maxPoolAVX512 computes rows of maxima of 2 × 2 windows, and their indices. x[0] has the index first.
+//
+//go:noescape
+func maxPoolAVX512(dst *float32, indices *float32, x *float32, first int, rows int, width int)

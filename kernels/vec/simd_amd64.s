@@ -5455,6 +5455,413 @@ done_214:
 	VZEROUPPER
 	RET
 
+// func lessAVX2(dst *float32, x *float32, y *float32, n int)
+// Requires: AVX
+TEXT ·lessAVX2(SB), NOSPLIT, $0-32
+	MOVQ         dst+0(FP), AX
+	MOVQ         x+8(FP), CX
+	MOVQ         y+16(FP), DX
+	VBROADCASTSS bits_3f800000<>+0(SB), Y0
+	MOVQ         n+24(FP), BX
+	XORQ         SI, SI
+
+more_215:
+	CMPQ    BX, $+32
+	JL      enough_216
+	VMOVUPS (CX)(SI*4), Y1
+	VMOVUPS (DX)(SI*4), Y2
+	VCMPPS  $0x11, Y2, Y1, Y1
+	VANDPS  Y0, Y1, Y1
+	VMOVUPS Y1, (AX)(SI*4)
+	VMOVUPS 32(CX)(SI*4), Y1
+	VMOVUPS 32(DX)(SI*4), Y2
+	VCMPPS  $0x11, Y2, Y1, Y1
+	VANDPS  Y0, Y1, Y1
+	VMOVUPS Y1, 32(AX)(SI*4)
+	VMOVUPS 64(CX)(SI*4), Y1
+	VMOVUPS 64(DX)(SI*4), Y2
+	VCMPPS  $0x11, Y2, Y1, Y1
+	VANDPS  Y0, Y1, Y1
+	VMOVUPS Y1, 64(AX)(SI*4)
+	VMOVUPS 96(CX)(SI*4), Y1
+	VMOVUPS 96(DX)(SI*4), Y2
+	VCMPPS  $0x11, Y2, Y1, Y1
+	VANDPS  Y0, Y1, Y1
+	VMOVUPS Y1, 96(AX)(SI*4)
+	ADDQ    $+32, SI
+	SUBQ    $+32, BX
+	JMP     more_215
+
+enough_216:
+more_217:
+	CMPQ    BX, $+8
+	JL      enough_218
+	VMOVUPS (CX)(SI*4), Y1
+	VMOVUPS (DX)(SI*4), Y2
+	VCMPPS  $0x11, Y2, Y1, Y1
+	VANDPS  Y0, Y1, Y1
+	VMOVUPS Y1, (AX)(SI*4)
+	ADDQ    $+8, SI
+	SUBQ    $+8, BX
+	JMP     more_217
+
+enough_218:
+	TESTQ      BX, BX
+	JZ         done_219
+	LEAQ       steps<>+0(SB), DI
+	NEGQ       BX
+	VMOVUPS    32(DI)(BX*4), Y1
+	VMASKMOVPS (CX)(SI*4), Y1, Y2
+	VMASKMOVPS (DX)(SI*4), Y1, Y3
+	VCMPPS     $0x11, Y3, Y2, Y2
+	VANDPS     Y0, Y2, Y0
+	VMASKMOVPS Y0, Y1, (AX)(SI*4)
+
+done_219:
+	VZEROUPPER
+	RET
+
+// func lessEqualAVX2(dst *float32, x *float32, y *float32, n int)
+// Requires: AVX
+TEXT ·lessEqualAVX2(SB), NOSPLIT, $0-32
+	MOVQ         dst+0(FP), AX
+	MOVQ         x+8(FP), CX
+	MOVQ         y+16(FP), DX
+	VBROADCASTSS bits_3f800000<>+0(SB), Y0
+	MOVQ         n+24(FP), BX
+	XORQ         SI, SI
+
+more_220:
+	CMPQ    BX, $+32
+	JL      enough_221
+	VMOVUPS (CX)(SI*4), Y1
+	VMOVUPS (DX)(SI*4), Y2
+	VCMPPS  $0x12, Y2, Y1, Y1
+	VANDPS  Y0, Y1, Y1
+	VMOVUPS Y1, (AX)(SI*4)
+	VMOVUPS 32(CX)(SI*4), Y1
+	VMOVUPS 32(DX)(SI*4), Y2
+	VCMPPS  $0x12, Y2, Y1, Y1
+	VANDPS  Y0, Y1, Y1
+	VMOVUPS Y1, 32(AX)(SI*4)
+	VMOVUPS 64(CX)(SI*4), Y1
+	VMOVUPS 64(DX)(SI*4), Y2
+	VCMPPS  $0x12, Y2, Y1, Y1
+	VANDPS  Y0, Y1, Y1
+	VMOVUPS Y1, 64(AX)(SI*4)
+	VMOVUPS 96(CX)(SI*4), Y1
+	VMOVUPS 96(DX)(SI*4), Y2
+	VCMPPS  $0x12, Y2, Y1, Y1
+	VANDPS  Y0, Y1, Y1
+	VMOVUPS Y1, 96(AX)(SI*4)
+	ADDQ    $+32, SI
+	SUBQ    $+32, BX
+	JMP     more_220
+
+enough_221:
+more_222:
+	CMPQ    BX, $+8
+	JL      enough_223
+	VMOVUPS (CX)(SI*4), Y1
+	VMOVUPS (DX)(SI*4), Y2
+	VCMPPS  $0x12, Y2, Y1, Y1
+	VANDPS  Y0, Y1, Y1
+	VMOVUPS Y1, (AX)(SI*4)
+	ADDQ    $+8, SI
+	SUBQ    $+8, BX
+	JMP     more_222
+
+enough_223:
+	TESTQ      BX, BX
+	JZ         done_224
+	LEAQ       steps<>+0(SB), DI
+	NEGQ       BX
+	VMOVUPS    32(DI)(BX*4), Y1
+	VMASKMOVPS (CX)(SI*4), Y1, Y2
+	VMASKMOVPS (DX)(SI*4), Y1, Y3
+	VCMPPS     $0x12, Y3, Y2, Y2
+	VANDPS     Y0, Y2, Y0
+	VMASKMOVPS Y0, Y1, (AX)(SI*4)
+
+done_224:
+	VZEROUPPER
+	RET
+
+// func equalAVX2(dst *float32, x *float32, y *float32, n int)
+// Requires: AVX
+TEXT ·equalAVX2(SB), NOSPLIT, $0-32
+	MOVQ         dst+0(FP), AX
+	MOVQ         x+8(FP), CX
+	MOVQ         y+16(FP), DX
+	VBROADCASTSS bits_3f800000<>+0(SB), Y0
+	MOVQ         n+24(FP), BX
+	XORQ         SI, SI
+
+more_225:
+	CMPQ    BX, $+32
+	JL      enough_226
+	VMOVUPS (CX)(SI*4), Y1
+	VMOVUPS (DX)(SI*4), Y2
+	VCMPPS  $0x00, Y2, Y1, Y1
+	VANDPS  Y0, Y1, Y1
+	VMOVUPS Y1, (AX)(SI*4)
+	VMOVUPS 32(CX)(SI*4), Y1
+	VMOVUPS 32(DX)(SI*4), Y2
+	VCMPPS  $0x00, Y2, Y1, Y1
+	VANDPS  Y0, Y1, Y1
+	VMOVUPS Y1, 32(AX)(SI*4)
+	VMOVUPS 64(CX)(SI*4), Y1
+	VMOVUPS 64(DX)(SI*4), Y2
+	VCMPPS  $0x00, Y2, Y1, Y1
+	VANDPS  Y0, Y1, Y1
+	VMOVUPS Y1, 64(AX)(SI*4)
+	VMOVUPS 96(CX)(SI*4), Y1
+	VMOVUPS 96(DX)(SI*4), Y2
+	VCMPPS  $0x00, Y2, Y1, Y1
+	VANDPS  Y0, Y1, Y1
+	VMOVUPS Y1, 96(AX)(SI*4)
+	ADDQ    $+32, SI
+	SUBQ    $+32, BX
+	JMP     more_225
+
+enough_226:
+more_227:
+	CMPQ    BX, $+8
+	JL      enough_228
+	VMOVUPS (CX)(SI*4), Y1
+	VMOVUPS (DX)(SI*4), Y2
+	VCMPPS  $0x00, Y2, Y1, Y1
+	VANDPS  Y0, Y1, Y1
+	VMOVUPS Y1, (AX)(SI*4)
+	ADDQ    $+8, SI
+	SUBQ    $+8, BX
+	JMP     more_227
+
+enough_228:
+	TESTQ      BX, BX
+	JZ         done_229
+	LEAQ       steps<>+0(SB), DI
+	NEGQ       BX
+	VMOVUPS    32(DI)(BX*4), Y1
+	VMASKMOVPS (CX)(SI*4), Y1, Y2
+	VMASKMOVPS (DX)(SI*4), Y1, Y3
+	VCMPPS     $0x00, Y3, Y2, Y2
+	VANDPS     Y0, Y2, Y0
+	VMASKMOVPS Y0, Y1, (AX)(SI*4)
+
+done_229:
+	VZEROUPPER
+	RET
+
+// func notEqualAVX2(dst *float32, x *float32, y *float32, n int)
+// Requires: AVX
+TEXT ·notEqualAVX2(SB), NOSPLIT, $0-32
+	MOVQ         dst+0(FP), AX
+	MOVQ         x+8(FP), CX
+	MOVQ         y+16(FP), DX
+	VBROADCASTSS bits_3f800000<>+0(SB), Y0
+	MOVQ         n+24(FP), BX
+	XORQ         SI, SI
+
+more_230:
+	CMPQ    BX, $+32
+	JL      enough_231
+	VMOVUPS (CX)(SI*4), Y1
+	VMOVUPS (DX)(SI*4), Y2
+	VCMPPS  $0x04, Y2, Y1, Y1
+	VANDPS  Y0, Y1, Y1
+	VMOVUPS Y1, (AX)(SI*4)
+	VMOVUPS 32(CX)(SI*4), Y1
+	VMOVUPS 32(DX)(SI*4), Y2
+	VCMPPS  $0x04, Y2, Y1, Y1
+	VANDPS  Y0, Y1, Y1
+	VMOVUPS Y1, 32(AX)(SI*4)
+	VMOVUPS 64(CX)(SI*4), Y1
+	VMOVUPS 64(DX)(SI*4), Y2
+	VCMPPS  $0x04, Y2, Y1, Y1
+	VANDPS  Y0, Y1, Y1
+	VMOVUPS Y1, 64(AX)(SI*4)
+	VMOVUPS 96(CX)(SI*4), Y1
+	VMOVUPS 96(DX)(SI*4), Y2
+	VCMPPS  $0x04, Y2, Y1, Y1
+	VANDPS  Y0, Y1, Y1
+	VMOVUPS Y1, 96(AX)(SI*4)
+	ADDQ    $+32, SI
+	SUBQ    $+32, BX
+	JMP     more_230
+
+enough_231:
+more_232:
+	CMPQ    BX, $+8
+	JL      enough_233
+	VMOVUPS (CX)(SI*4), Y1
+	VMOVUPS (DX)(SI*4), Y2
+	VCMPPS  $0x04, Y2, Y1, Y1
+	VANDPS  Y0, Y1, Y1
+	VMOVUPS Y1, (AX)(SI*4)
+	ADDQ    $+8, SI
+	SUBQ    $+8, BX
+	JMP     more_232
+
+enough_233:
+	TESTQ      BX, BX
+	JZ         done_234
+	LEAQ       steps<>+0(SB), DI
+	NEGQ       BX
+	VMOVUPS    32(DI)(BX*4), Y1
+	VMASKMOVPS (CX)(SI*4), Y1, Y2
+	VMASKMOVPS (DX)(SI*4), Y1, Y3
+	VCMPPS     $0x04, Y3, Y2, Y2
+	VANDPS     Y0, Y2, Y0
+	VMASKMOVPS Y0, Y1, (AX)(SI*4)
+
+done_234:
+	VZEROUPPER
+	RET
+
+// func maxPoolAVX2(dst *float32, indices *float32, x *float32, first int, rows int, width int)
+// Requires: AVX, AVX2, CMOV
+TEXT ·maxPoolAVX2(SB), NOSPLIT, $0-48
+	MOVQ         dst+0(FP), AX
+	MOVQ         indices+8(FP), CX
+	MOVQ         x+16(FP), DX
+	MOVQ         width+40(FP), BX
+	MOVQ         width+40(FP), SI
+	SHRQ         $0x01, SI
+	MOVQ         SI, R8
+	ANDQ         $+7, R8
+	ADDQ         R8, R8
+	MOVQ         $+8, DI
+	CMPQ         R8, DI
+	CMOVQLT      R8, DI
+	SUBQ         DI, R8
+	LEAQ         steps<>+0(SB), R9
+	NEGQ         DI
+	VMOVUPS      32(R9)(DI*4), Y0
+	LEAQ         steps<>+0(SB), DI
+	NEGQ         R8
+	VMOVUPS      32(DI)(R8*4), Y1
+	LEAQ         width+40(FP), DI
+	VPBROADCASTD (DI), Y2
+	LEAQ         first+24(FP), DI
+	VPBROADCASTD (DI), Y3
+	VMOVUPS      iota<>+0(SB), Y4
+	VPADDD       Y4, Y4, Y4
+	VPADDD       Y4, Y3, Y3
+	MOVQ         rows+32(FP), DI
+
+rows_235:
+	CMPQ    DI, $+1
+	JL      no_rows_236
+	LEAQ    (DX)(BX*4), R8
+	VMOVAPS Y3, Y4
+	XORQ    R9, R9
+	MOVQ    SI, R10
+
+more_237:
+	CMPQ         R10, $+8
+	JL           enough_238
+	VMOVUPS      (DX)(R9*8), Y5
+	VMOVUPS      32(DX)(R9*8), Y6
+	VSHUFPS      $0x88, Y6, Y5, Y7
+	VPERMPD      $0xd8, Y7, Y7
+	VSHUFPS      $0xdd, Y6, Y5, Y5
+	VPERMPD      $0xd8, Y5, Y5
+	VBROADCASTSS bits_00000001<>+0(SB), Y6
+	VPADDD       Y6, Y4, Y6
+	VCMPPS       $0x12, Y7, Y5, Y8
+	VCMPPS       $0x03, Y7, Y7, Y9
+	VORPS        Y9, Y8, Y8
+	VBLENDVPS    Y8, Y7, Y5, Y5
+	VBLENDVPS    Y8, Y4, Y6, Y6
+	VPADDD       Y2, Y4, Y7
+	VMOVUPS      (R8)(R9*8), Y8
+	VMOVUPS      32(R8)(R9*8), Y9
+	VSHUFPS      $0x88, Y9, Y8, Y10
+	VPERMPD      $0xd8, Y10, Y10
+	VSHUFPS      $0xdd, Y9, Y8, Y8
+	VPERMPD      $0xd8, Y8, Y8
+	VBROADCASTSS bits_00000001<>+0(SB), Y9
+	VPADDD       Y9, Y7, Y9
+	VCMPPS       $0x12, Y10, Y8, Y11
+	VCMPPS       $0x03, Y10, Y10, Y12
+	VORPS        Y12, Y11, Y11
+	VBLENDVPS    Y11, Y10, Y8, Y8
+	VBLENDVPS    Y11, Y7, Y9, Y7
+	VCMPPS       $0x12, Y5, Y8, Y9
+	VCMPPS       $0x03, Y5, Y5, Y10
+	VORPS        Y10, Y9, Y9
+	VBLENDVPS    Y9, Y5, Y8, Y5
+	VBLENDVPS    Y9, Y6, Y7, Y6
+	VCVTDQ2PS    Y6, Y6
+	VMOVUPS      Y5, (AX)(R9*4)
+	VMOVUPS      Y6, (CX)(R9*4)
+	VBROADCASTSS bits_00000010<>+0(SB), Y5
+	VPADDD       Y5, Y4, Y4
+	ADDQ         $+8, R9
+	SUBQ         $+8, R10
+	JMP          more_237
+
+enough_238:
+	TESTQ        R10, R10
+	JZ           done_239
+	LEAQ         steps<>+0(SB), R11
+	NEGQ         R10
+	VMOVUPS      32(R11)(R10*4), Y5
+	VMASKMOVPS   (DX)(R9*8), Y0, Y6
+	VMASKMOVPS   32(DX)(R9*8), Y1, Y7
+	VSHUFPS      $0x88, Y7, Y6, Y8
+	VPERMPD      $0xd8, Y8, Y8
+	VSHUFPS      $0xdd, Y7, Y6, Y6
+	VPERMPD      $0xd8, Y6, Y6
+	VBROADCASTSS bits_00000001<>+0(SB), Y7
+	VPADDD       Y7, Y4, Y7
+	VCMPPS       $0x12, Y8, Y6, Y9
+	VCMPPS       $0x03, Y8, Y8, Y10
+	VORPS        Y10, Y9, Y9
+	VBLENDVPS    Y9, Y8, Y6, Y6
+	VBLENDVPS    Y9, Y4, Y7, Y7
+	VPADDD       Y2, Y4, Y8
+	VMASKMOVPS   (R8)(R9*8), Y0, Y9
+	VMASKMOVPS   32(R8)(R9*8), Y1, Y10
+	VSHUFPS      $0x88, Y10, Y9, Y11
+	VPERMPD      $0xd8, Y11, Y11
+	VSHUFPS      $0xdd, Y10, Y9, Y9
+	VPERMPD      $0xd8, Y9, Y9
+	VBROADCASTSS bits_00000001<>+0(SB), Y10
+	VPADDD       Y10, Y8, Y10
+	VCMPPS       $0x12, Y11, Y9, Y12
+	VCMPPS       $0x03, Y11, Y11, Y13
+	VORPS        Y13, Y12, Y12
+	VBLENDVPS    Y12, Y11, Y9, Y9
+	VBLENDVPS    Y12, Y8, Y10, Y8
+	VCMPPS       $0x12, Y6, Y9, Y10
+	VCMPPS       $0x03, Y6, Y6, Y11
+	VORPS        Y11, Y10, Y10
+	VBLENDVPS    Y10, Y6, Y9, Y6
+	VBLENDVPS    Y10, Y7, Y8, Y7
+	VCVTDQ2PS    Y7, Y7
+	VMASKMOVPS   Y6, Y5, (AX)(R9*4)
+	VMASKMOVPS   Y7, Y5, (CX)(R9*4)
+	VBROADCASTSS bits_00000010<>+0(SB), Y5
+	VPADDD       Y5, Y4, Y4
+
+done_239:
+	VPADDD Y2, Y2, Y4
+	VPADDD Y4, Y3, Y3
+	LEAQ   (R8)(BX*4), DX
+	LEAQ   (AX)(SI*4), AX
+	LEAQ   (CX)(SI*4), CX
+	SUBQ   $+1, DI
+	JMP    rows_235
+
+no_rows_236:
+	VZEROUPPER
+	RET
+
+DATA bits_00000010<>+0(SB)/4, $0x00000010
+GLOBL bits_00000010<>(SB), RODATA|NOPTR, $4
+
 // func expAVX512(dst *float32, x *float32, n int)
 // Requires: AVX, AVX512F, BMI2
 TEXT ·expAVX512(SB), NOSPLIT, $0-24
@@ -5463,9 +5870,9 @@ TEXT ·expAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_215:
+more_240:
 	CMPQ         DX, $+16
-	JL           enough_216
+	JL           enough_241
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_42b20000<>+0(SB), Z1
 	VMINPS       Z0, Z1, Z0
@@ -5497,11 +5904,11 @@ more_215:
 	VMOVUPS      Z0, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_215
+	JMP          more_240
 
-enough_216:
+enough_241:
 	TESTQ        DX, DX
-	JZ           done_217
+	JZ           done_242
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -5535,7 +5942,7 @@ enough_216:
 	VSCALEFPS    Z1, Z2, Z0
 	VMOVUPS      Z0, K1, (AX)(BX*4)
 
-done_217:
+done_242:
 	VZEROUPPER
 	RET
 
@@ -5547,9 +5954,9 @@ TEXT ·logAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_218:
+more_243:
 	CMPQ         DX, $+16
-	JL           enough_219
+	JL           enough_244
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_00800000<>+0(SB), Z1
 	VCMPPS       $0x11, Z1, Z0, K1
@@ -5609,11 +6016,11 @@ more_218:
 	VMOVUPS      Z6, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_218
+	JMP          more_243
 
-enough_219:
+enough_244:
 	TESTQ        DX, DX
-	JZ           done_220
+	JZ           done_245
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -5675,7 +6082,7 @@ enough_219:
 	VBLENDMPS    Z0, Z10, K2, Z11
 	VMOVUPS      Z11, K1, (AX)(BX*4)
 
-done_220:
+done_245:
 	VZEROUPPER
 	RET
 
@@ -5687,9 +6094,9 @@ TEXT ·tanhAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_221:
+more_246:
 	CMPQ         DX, $+16
-	JL           enough_222
+	JL           enough_247
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_7fffffff<>+0(SB), Z1
 	VANDPS       Z1, Z0, Z1
@@ -5747,11 +6154,11 @@ more_221:
 	VMOVUPS      Z2, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_221
+	JMP          more_246
 
-enough_222:
+enough_247:
 	TESTQ        DX, DX
-	JZ           done_223
+	JZ           done_248
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -5811,7 +6218,7 @@ enough_222:
 	VBLENDMPS    Z5, Z2, K2, Z3
 	VMOVUPS      Z3, K1, (AX)(BX*4)
 
-done_223:
+done_248:
 	VZEROUPPER
 	RET
 
@@ -5823,9 +6230,9 @@ TEXT ·sigmoidAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_224:
+more_249:
 	CMPQ         DX, $+16
-	JL           enough_225
+	JL           enough_250
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_80000000<>+0(SB), Z1
 	VORPS        Z1, Z0, Z1
@@ -5866,11 +6273,11 @@ more_224:
 	VMOVUPS      Z0, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_224
+	JMP          more_249
 
-enough_225:
+enough_250:
 	TESTQ        DX, DX
-	JZ           done_226
+	JZ           done_251
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -5913,7 +6320,7 @@ enough_225:
 	VDIVPS       Z0, Z3, Z0
 	VMOVUPS      Z0, K1, (AX)(BX*4)
 
-done_226:
+done_251:
 	VZEROUPPER
 	RET
 
@@ -5925,9 +6332,9 @@ TEXT ·erfAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_227:
+more_252:
 	CMPQ         DX, $+16
-	JL           enough_228
+	JL           enough_253
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_7fffffff<>+0(SB), Z1
 	VANDPS       Z1, Z0, Z1
@@ -6001,11 +6408,11 @@ more_227:
 	VMOVUPS      Z2, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_227
+	JMP          more_252
 
-enough_228:
+enough_253:
 	TESTQ        DX, DX
-	JZ           done_229
+	JZ           done_254
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -6081,7 +6488,7 @@ enough_228:
 	VBLENDMPS    Z4, Z2, K2, Z3
 	VMOVUPS      Z3, K1, (AX)(BX*4)
 
-done_229:
+done_254:
 	VZEROUPPER
 	RET
 
@@ -6093,9 +6500,9 @@ TEXT ·geluTanhAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_230:
+more_255:
 	CMPQ         DX, $+16
-	JL           enough_231
+	JL           enough_256
 	VMOVUPS      (CX)(BX*4), Z0
 	VMULPS       Z0, Z0, Z1
 	VBROADCASTSS bits_3d922279<>+0(SB), Z2
@@ -6144,11 +6551,11 @@ more_230:
 	VMOVUPS      Z0, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_230
+	JMP          more_255
 
-enough_231:
+enough_256:
 	TESTQ        DX, DX
-	JZ           done_232
+	JZ           done_257
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -6199,7 +6606,7 @@ enough_231:
 	VMULPS       Z0, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(BX*4)
 
-done_232:
+done_257:
 	VZEROUPPER
 	RET
 
@@ -6211,9 +6618,9 @@ TEXT ·siluAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_233:
+more_258:
 	CMPQ         DX, $+16
-	JL           enough_234
+	JL           enough_259
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_80000000<>+0(SB), Z1
 	VORPS        Z1, Z0, Z1
@@ -6257,11 +6664,11 @@ more_233:
 	VMOVUPS      Z0, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_233
+	JMP          more_258
 
-enough_234:
+enough_259:
 	TESTQ        DX, DX
-	JZ           done_235
+	JZ           done_260
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -6307,7 +6714,7 @@ enough_234:
 	VMULPS       Z0, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(BX*4)
 
-done_235:
+done_260:
 	VZEROUPPER
 	RET
 
@@ -6319,9 +6726,9 @@ TEXT ·reluAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_236:
+more_261:
 	CMPQ    DX, $+64
-	JL      enough_237
+	JL      enough_262
 	VMOVUPS (CX)(BX*4), Z0
 	VXORPS  Z1, Z1, Z1
 	VMAXPS  Z0, Z1, Z0
@@ -6340,23 +6747,23 @@ more_236:
 	VMOVUPS Z0, 192(AX)(BX*4)
 	ADDQ    $+64, BX
 	SUBQ    $+64, DX
-	JMP     more_236
+	JMP     more_261
 
-enough_237:
-more_238:
+enough_262:
+more_263:
 	CMPQ    DX, $+16
-	JL      enough_239
+	JL      enough_264
 	VMOVUPS (CX)(BX*4), Z0
 	VXORPS  Z1, Z1, Z1
 	VMAXPS  Z0, Z1, Z0
 	VMOVUPS Z0, (AX)(BX*4)
 	ADDQ    $+16, BX
 	SUBQ    $+16, DX
-	JMP     more_238
+	JMP     more_263
 
-enough_239:
+enough_264:
 	TESTQ     DX, DX
-	JZ        done_240
+	JZ        done_265
 	MOVL      $-1, SI
 	BZHIL     DX, SI, SI
 	KMOVW     SI, K1
@@ -6365,7 +6772,7 @@ enough_239:
 	VMAXPS    Z0, Z1, Z0
 	VMOVUPS   Z0, K1, (AX)(BX*4)
 
-done_240:
+done_265:
 	VZEROUPPER
 	RET
 
@@ -6378,9 +6785,9 @@ TEXT ·addAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_241:
+more_266:
 	CMPQ    BX, $+64
-	JL      enough_242
+	JL      enough_267
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VADDPS  Z1, Z0, Z0
@@ -6399,23 +6806,23 @@ more_241:
 	VMOVUPS Z0, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, BX
-	JMP     more_241
+	JMP     more_266
 
-enough_242:
-more_243:
+enough_267:
+more_268:
 	CMPQ    BX, $+16
-	JL      enough_244
+	JL      enough_269
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VADDPS  Z1, Z0, Z0
 	VMOVUPS Z0, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, BX
-	JMP     more_243
+	JMP     more_268
 
-enough_244:
+enough_269:
 	TESTQ     BX, BX
-	JZ        done_245
+	JZ        done_270
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -6424,7 +6831,7 @@ enough_244:
 	VADDPS    Z1, Z0, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_245:
+done_270:
 	VZEROUPPER
 	RET
 
@@ -6437,9 +6844,9 @@ TEXT ·subAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_246:
+more_271:
 	CMPQ    BX, $+64
-	JL      enough_247
+	JL      enough_272
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VSUBPS  Z1, Z0, Z0
@@ -6458,23 +6865,23 @@ more_246:
 	VMOVUPS Z0, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, BX
-	JMP     more_246
+	JMP     more_271
 
-enough_247:
-more_248:
+enough_272:
+more_273:
 	CMPQ    BX, $+16
-	JL      enough_249
+	JL      enough_274
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VSUBPS  Z1, Z0, Z0
 	VMOVUPS Z0, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, BX
-	JMP     more_248
+	JMP     more_273
 
-enough_249:
+enough_274:
 	TESTQ     BX, BX
-	JZ        done_250
+	JZ        done_275
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -6483,7 +6890,7 @@ enough_249:
 	VSUBPS    Z1, Z0, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_250:
+done_275:
 	VZEROUPPER
 	RET
 
@@ -6496,9 +6903,9 @@ TEXT ·mulAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_251:
+more_276:
 	CMPQ    BX, $+64
-	JL      enough_252
+	JL      enough_277
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VMULPS  Z1, Z0, Z0
@@ -6517,23 +6924,23 @@ more_251:
 	VMOVUPS Z0, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, BX
-	JMP     more_251
+	JMP     more_276
 
-enough_252:
-more_253:
+enough_277:
+more_278:
 	CMPQ    BX, $+16
-	JL      enough_254
+	JL      enough_279
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VMULPS  Z1, Z0, Z0
 	VMOVUPS Z0, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, BX
-	JMP     more_253
+	JMP     more_278
 
-enough_254:
+enough_279:
 	TESTQ     BX, BX
-	JZ        done_255
+	JZ        done_280
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -6542,7 +6949,7 @@ enough_254:
 	VMULPS    Z1, Z0, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_255:
+done_280:
 	VZEROUPPER
 	RET
 
@@ -6555,9 +6962,9 @@ TEXT ·divAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_256:
+more_281:
 	CMPQ    BX, $+64
-	JL      enough_257
+	JL      enough_282
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VDIVPS  Z1, Z0, Z0
@@ -6576,23 +6983,23 @@ more_256:
 	VMOVUPS Z0, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, BX
-	JMP     more_256
+	JMP     more_281
 
-enough_257:
-more_258:
+enough_282:
+more_283:
 	CMPQ    BX, $+16
-	JL      enough_259
+	JL      enough_284
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VDIVPS  Z1, Z0, Z0
 	VMOVUPS Z0, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, BX
-	JMP     more_258
+	JMP     more_283
 
-enough_259:
+enough_284:
 	TESTQ     BX, BX
-	JZ        done_260
+	JZ        done_285
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -6601,7 +7008,7 @@ enough_259:
 	VDIVPS    Z1, Z0, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_260:
+done_285:
 	VZEROUPPER
 	RET
 
@@ -6614,9 +7021,9 @@ TEXT ·reluGradientAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_261:
+more_286:
 	CMPQ      BX, $+64
-	JL        enough_262
+	JL        enough_287
 	VMOVUPS   (CX)(SI*4), Z0
 	VMOVUPS   (DX)(SI*4), Z1
 	VXORPS    Z2, Z2, Z2
@@ -6643,12 +7050,12 @@ more_261:
 	VMOVUPS   Z0, 192(AX)(SI*4)
 	ADDQ      $+64, SI
 	SUBQ      $+64, BX
-	JMP       more_261
+	JMP       more_286
 
-enough_262:
-more_263:
+enough_287:
+more_288:
 	CMPQ      BX, $+16
-	JL        enough_264
+	JL        enough_289
 	VMOVUPS   (CX)(SI*4), Z0
 	VMOVUPS   (DX)(SI*4), Z1
 	VXORPS    Z2, Z2, Z2
@@ -6657,11 +7064,11 @@ more_263:
 	VMOVUPS   Z0, (AX)(SI*4)
 	ADDQ      $+16, SI
 	SUBQ      $+16, BX
-	JMP       more_263
+	JMP       more_288
 
-enough_264:
+enough_289:
 	TESTQ     BX, BX
-	JZ        done_265
+	JZ        done_290
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -6672,7 +7079,7 @@ enough_264:
 	VMOVAPS.Z Z1, K2, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_265:
+done_290:
 	VZEROUPPER
 	RET
 
@@ -6685,9 +7092,9 @@ TEXT ·tanhGradientAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_266:
+more_291:
 	CMPQ         BX, $+64
-	JL           enough_267
+	JL           enough_292
 	VMOVUPS      (CX)(SI*4), Z0
 	VMOVUPS      (DX)(SI*4), Z1
 	VBROADCASTSS bits_3f800000<>+0(SB), Z2
@@ -6718,12 +7125,12 @@ more_266:
 	VMOVUPS      Z0, 192(AX)(SI*4)
 	ADDQ         $+64, SI
 	SUBQ         $+64, BX
-	JMP          more_266
+	JMP          more_291
 
-enough_267:
-more_268:
+enough_292:
+more_293:
 	CMPQ         BX, $+16
-	JL           enough_269
+	JL           enough_294
 	VMOVUPS      (CX)(SI*4), Z0
 	VMOVUPS      (DX)(SI*4), Z1
 	VBROADCASTSS bits_3f800000<>+0(SB), Z2
@@ -6733,11 +7140,11 @@ more_268:
 	VMOVUPS      Z0, (AX)(SI*4)
 	ADDQ         $+16, SI
 	SUBQ         $+16, BX
-	JMP          more_268
+	JMP          more_293
 
-enough_269:
+enough_294:
 	TESTQ        BX, BX
-	JZ           done_270
+	JZ           done_295
 	MOVL         $-1, DI
 	BZHIL        BX, DI, DI
 	KMOVW        DI, K1
@@ -6749,7 +7156,7 @@ enough_269:
 	VMULPS       Z0, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(SI*4)
 
-done_270:
+done_295:
 	VZEROUPPER
 	RET
 
@@ -6762,9 +7169,9 @@ TEXT ·sigmoidGradientAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_271:
+more_296:
 	CMPQ         BX, $+64
-	JL           enough_272
+	JL           enough_297
 	VMOVUPS      (CX)(SI*4), Z0
 	VMOVUPS      (DX)(SI*4), Z1
 	VBROADCASTSS bits_3f800000<>+0(SB), Z2
@@ -6795,12 +7202,12 @@ more_271:
 	VMOVUPS      Z0, 192(AX)(SI*4)
 	ADDQ         $+64, SI
 	SUBQ         $+64, BX
-	JMP          more_271
+	JMP          more_296
 
-enough_272:
-more_273:
+enough_297:
+more_298:
 	CMPQ         BX, $+16
-	JL           enough_274
+	JL           enough_299
 	VMOVUPS      (CX)(SI*4), Z0
 	VMOVUPS      (DX)(SI*4), Z1
 	VBROADCASTSS bits_3f800000<>+0(SB), Z2
@@ -6810,11 +7217,11 @@ more_273:
 	VMOVUPS      Z0, (AX)(SI*4)
 	ADDQ         $+16, SI
 	SUBQ         $+16, BX
-	JMP          more_273
+	JMP          more_298
 
-enough_274:
+enough_299:
 	TESTQ        BX, BX
-	JZ           done_275
+	JZ           done_300
 	MOVL         $-1, DI
 	BZHIL        BX, DI, DI
 	KMOVW        DI, K1
@@ -6826,7 +7233,7 @@ enough_274:
 	VMULPS       Z0, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(SI*4)
 
-done_275:
+done_300:
 	VZEROUPPER
 	RET
 
@@ -6839,9 +7246,9 @@ TEXT ·geluTanhGradientAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_276:
+more_301:
 	CMPQ         BX, $+16
-	JL           enough_277
+	JL           enough_302
 	VMOVUPS      (CX)(SI*4), Z0
 	VMOVUPS      (DX)(SI*4), Z1
 	VBROADCASTSS bits_461c4000<>+0(SB), Z2
@@ -6902,11 +7309,11 @@ more_276:
 	VMOVUPS      Z0, (AX)(SI*4)
 	ADDQ         $+16, SI
 	SUBQ         $+16, BX
-	JMP          more_276
+	JMP          more_301
 
-enough_277:
+enough_302:
 	TESTQ        BX, BX
-	JZ           done_278
+	JZ           done_303
 	MOVL         $-1, DI
 	BZHIL        BX, DI, DI
 	KMOVW        DI, K1
@@ -6969,7 +7376,7 @@ enough_277:
 	VMULPS       Z3, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(SI*4)
 
-done_278:
+done_303:
 	VZEROUPPER
 	RET
 
@@ -6982,9 +7389,9 @@ TEXT ·siluGradientAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_279:
+more_304:
 	CMPQ         BX, $+16
-	JL           enough_280
+	JL           enough_305
 	VMOVUPS      (CX)(SI*4), Z0
 	VMOVUPS      (DX)(SI*4), Z1
 	VBROADCASTSS bits_7f7fffff<>+0(SB), Z2
@@ -7037,11 +7444,11 @@ more_279:
 	VMOVUPS      Z0, (AX)(SI*4)
 	ADDQ         $+16, SI
 	SUBQ         $+16, BX
-	JMP          more_279
+	JMP          more_304
 
-enough_280:
+enough_305:
 	TESTQ        BX, BX
-	JZ           done_281
+	JZ           done_306
 	MOVL         $-1, DI
 	BZHIL        BX, DI, DI
 	KMOVW        DI, K1
@@ -7096,7 +7503,7 @@ enough_280:
 	VMULPS       Z0, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(SI*4)
 
-done_281:
+done_306:
 	VZEROUPPER
 	RET
 
@@ -7108,9 +7515,9 @@ TEXT ·geluAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_282:
+more_307:
 	CMPQ         DX, $+64
-	JL           enough_283
+	JL           enough_308
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_7fffffff<>+0(SB), Z1
 	VANDPS       Z1, Z0, Z0
@@ -7278,12 +7685,12 @@ more_282:
 	VMOVUPS      Z0, 192(AX)(BX*4)
 	ADDQ         $+64, BX
 	SUBQ         $+64, DX
-	JMP          more_282
+	JMP          more_307
 
-enough_283:
-more_284:
+enough_308:
+more_309:
 	CMPQ         DX, $+16
-	JL           enough_285
+	JL           enough_310
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_7fffffff<>+0(SB), Z1
 	VANDPS       Z1, Z0, Z0
@@ -7337,11 +7744,11 @@ more_284:
 	VMOVUPS      Z1, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_284
+	JMP          more_309
 
-enough_285:
+enough_310:
 	TESTQ        DX, DX
-	JZ           done_286
+	JZ           done_311
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -7397,7 +7804,7 @@ enough_285:
 	VFNMADD231PS Z2, Z0, Z1
 	VMOVUPS      Z1, K1, (AX)(BX*4)
 
-done_286:
+done_311:
 	VZEROUPPER
 	RET
 
@@ -7410,9 +7817,9 @@ TEXT ·geluGradientAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_287:
+more_312:
 	CMPQ         BX, $+64
-	JL           enough_288
+	JL           enough_313
 	VMOVUPS      (CX)(SI*4), Z0
 	VBROADCASTSS bits_7fffffff<>+0(SB), Z1
 	VANDPS       Z1, Z0, Z0
@@ -7617,12 +8024,12 @@ more_287:
 	VMOVUPS      Z0, 192(AX)(SI*4)
 	ADDQ         $+64, SI
 	SUBQ         $+64, BX
-	JMP          more_287
+	JMP          more_312
 
-enough_288:
-more_289:
+enough_313:
+more_314:
 	CMPQ         BX, $+16
-	JL           enough_290
+	JL           enough_315
 	VMOVUPS      (CX)(SI*4), Z0
 	VBROADCASTSS bits_7fffffff<>+0(SB), Z1
 	VANDPS       Z1, Z0, Z0
@@ -7686,11 +8093,11 @@ more_289:
 	VMOVUPS      Z0, (AX)(SI*4)
 	ADDQ         $+16, SI
 	SUBQ         $+16, BX
-	JMP          more_289
+	JMP          more_314
 
-enough_290:
+enough_315:
 	TESTQ        BX, BX
-	JZ           done_291
+	JZ           done_316
 	MOVL         $-1, DI
 	BZHIL        BX, DI, DI
 	KMOVW        DI, K1
@@ -7756,7 +8163,7 @@ enough_290:
 	VMULPS       Z0, Z7, Z0
 	VMOVUPS      Z0, K1, (AX)(SI*4)
 
-done_291:
+done_316:
 	VZEROUPPER
 	RET
 
@@ -7769,9 +8176,9 @@ TEXT ·scaleAVX512(SB), NOSPLIT, $0-32
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_292:
+more_317:
 	CMPQ    DX, $+64
-	JL      enough_293
+	JL      enough_318
 	VMOVUPS (CX)(BX*4), Z1
 	VMULPS  Z0, Z1, Z1
 	VMOVUPS Z1, (AX)(BX*4)
@@ -7786,22 +8193,22 @@ more_292:
 	VMOVUPS Z1, 192(AX)(BX*4)
 	ADDQ    $+64, BX
 	SUBQ    $+64, DX
-	JMP     more_292
+	JMP     more_317
 
-enough_293:
-more_294:
+enough_318:
+more_319:
 	CMPQ    DX, $+16
-	JL      enough_295
+	JL      enough_320
 	VMOVUPS (CX)(BX*4), Z1
 	VMULPS  Z0, Z1, Z1
 	VMOVUPS Z1, (AX)(BX*4)
 	ADDQ    $+16, BX
 	SUBQ    $+16, DX
-	JMP     more_294
+	JMP     more_319
 
-enough_295:
+enough_320:
 	TESTQ     DX, DX
-	JZ        done_296
+	JZ        done_321
 	MOVL      $-1, SI
 	BZHIL     DX, SI, SI
 	KMOVW     SI, K1
@@ -7809,7 +8216,7 @@ enough_295:
 	VMULPS    Z0, Z1, Z0
 	VMOVUPS   Z0, K1, (AX)(BX*4)
 
-done_296:
+done_321:
 	VZEROUPPER
 	RET
 
@@ -7822,9 +8229,9 @@ TEXT ·addScaledAVX512(SB), NOSPLIT, $0-32
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_297:
+more_322:
 	CMPQ        DX, $+64
-	JL          enough_298
+	JL          enough_323
 	VMOVUPS     (CX)(BX*4), Z1
 	VMOVUPS     (AX)(BX*4), Z2
 	VMOVAPS     Z2, Z2
@@ -7847,12 +8254,12 @@ more_297:
 	VMOVUPS     Z2, 192(AX)(BX*4)
 	ADDQ        $+64, BX
 	SUBQ        $+64, DX
-	JMP         more_297
+	JMP         more_322
 
-enough_298:
-more_299:
+enough_323:
+more_324:
 	CMPQ        DX, $+16
-	JL          enough_300
+	JL          enough_325
 	VMOVUPS     (CX)(BX*4), Z1
 	VMOVUPS     (AX)(BX*4), Z2
 	VMOVAPS     Z2, Z2
@@ -7860,11 +8267,11 @@ more_299:
 	VMOVUPS     Z2, (AX)(BX*4)
 	ADDQ        $+16, BX
 	SUBQ        $+16, DX
-	JMP         more_299
+	JMP         more_324
 
-enough_300:
+enough_325:
 	TESTQ       DX, DX
-	JZ          done_301
+	JZ          done_326
 	MOVL        $-1, SI
 	BZHIL       DX, SI, SI
 	KMOVW       SI, K1
@@ -7874,7 +8281,7 @@ enough_300:
 	VFMADD231PS Z1, Z0, Z2
 	VMOVUPS     Z2, K1, (AX)(BX*4)
 
-done_301:
+done_326:
 	VZEROUPPER
 	RET
 
@@ -7886,18 +8293,18 @@ TEXT ·addRowsAVX512(SB), NOSPLIT, $0-32
 	MOVQ rows+16(FP), DX
 	MOVQ n+24(FP), BX
 
-rows_302:
+rows_327:
 	CMPQ DX, $+4
-	JL   no_rows_303
+	JL   no_rows_328
 	LEAQ (CX)(BX*4), SI
 	LEAQ (SI)(BX*4), DI
 	LEAQ (DI)(BX*4), R8
 	XORQ R9, R9
 	MOVQ BX, R10
 
-more_304:
+more_329:
 	CMPQ    R10, $+64
-	JL      enough_305
+	JL      enough_330
 	VMOVUPS (CX)(R9*4), Z0
 	VMOVUPS (SI)(R9*4), Z1
 	VADDPS  Z1, Z0, Z0
@@ -7940,12 +8347,12 @@ more_304:
 	VMOVUPS Z0, 192(AX)(R9*4)
 	ADDQ    $+64, R9
 	SUBQ    $+64, R10
-	JMP     more_304
+	JMP     more_329
 
-enough_305:
-more_306:
+enough_330:
+more_331:
 	CMPQ    R10, $+16
-	JL      enough_307
+	JL      enough_332
 	VMOVUPS (CX)(R9*4), Z0
 	VMOVUPS (SI)(R9*4), Z1
 	VADDPS  Z1, Z0, Z0
@@ -7958,11 +8365,11 @@ more_306:
 	VMOVUPS Z0, (AX)(R9*4)
 	ADDQ    $+16, R9
 	SUBQ    $+16, R10
-	JMP     more_306
+	JMP     more_331
 
-enough_307:
+enough_332:
 	TESTQ     R10, R10
-	JZ        done_308
+	JZ        done_333
 	MOVL      $-1, R11
 	BZHIL     R10, R11, R11
 	KMOVW     R11, K1
@@ -7977,21 +8384,21 @@ enough_307:
 	VADDPS    Z0, Z2, Z0
 	VMOVUPS   Z0, K1, (AX)(R9*4)
 
-done_308:
+done_333:
 	LEAQ (R8)(BX*4), CX
 	SUBQ $+4, DX
-	JMP  rows_302
+	JMP  rows_327
 
-no_rows_303:
-rows_309:
+no_rows_328:
+rows_334:
 	CMPQ DX, $+1
-	JL   no_rows_310
+	JL   no_rows_335
 	XORQ SI, SI
 	MOVQ BX, DI
 
-more_311:
+more_336:
 	CMPQ    DI, $+64
-	JL      enough_312
+	JL      enough_337
 	VMOVUPS (AX)(SI*4), Z0
 	VMOVUPS (CX)(SI*4), Z1
 	VADDPS  Z1, Z0, Z0
@@ -8010,23 +8417,23 @@ more_311:
 	VMOVUPS Z0, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, DI
-	JMP     more_311
+	JMP     more_336
 
-enough_312:
-more_313:
+enough_337:
+more_338:
 	CMPQ    DI, $+16
-	JL      enough_314
+	JL      enough_339
 	VMOVUPS (AX)(SI*4), Z0
 	VMOVUPS (CX)(SI*4), Z1
 	VADDPS  Z1, Z0, Z0
 	VMOVUPS Z0, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, DI
-	JMP     more_313
+	JMP     more_338
 
-enough_314:
+enough_339:
 	TESTQ     DI, DI
-	JZ        done_315
+	JZ        done_340
 	MOVL      $-1, R8
 	BZHIL     DI, R8, R8
 	KMOVW     R8, K1
@@ -8035,12 +8442,12 @@ enough_314:
 	VADDPS    Z1, Z0, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_315:
+done_340:
 	LEAQ (CX)(BX*4), CX
 	SUBQ $+1, DX
-	JMP  rows_309
+	JMP  rows_334
 
-no_rows_310:
+no_rows_335:
 	VZEROUPPER
 	RET
 
@@ -8056,9 +8463,9 @@ TEXT ·sumAVX512(SB), NOSPLIT, $0-20
 	MOVQ    n+8(FP), CX
 	XORQ    DX, DX
 
-more_316:
+more_341:
 	CMPQ    CX, $+64
-	JL      enough_317
+	JL      enough_342
 	VMOVUPS (AX)(DX*4), Z4
 	VADDPS  Z4, Z1, Z1
 	VMOVUPS 64(AX)(DX*4), Z4
@@ -8069,28 +8476,28 @@ more_316:
 	VADDPS  Z4, Z0, Z0
 	ADDQ    $+64, DX
 	SUBQ    $+64, CX
-	JMP     more_316
+	JMP     more_341
 
-enough_317:
-more_318:
+enough_342:
+more_343:
 	CMPQ    CX, $+16
-	JL      enough_319
+	JL      enough_344
 	VMOVUPS (AX)(DX*4), Z4
 	VADDPS  Z4, Z1, Z1
 	ADDQ    $+16, DX
 	SUBQ    $+16, CX
-	JMP     more_318
+	JMP     more_343
 
-enough_319:
+enough_344:
 	TESTQ     CX, CX
-	JZ        done_320
+	JZ        done_345
 	MOVL      $-1, BX
 	BZHIL     CX, BX, BX
 	KMOVW     BX, K1
 	VMOVUPS.Z (AX)(DX*4), K1, Z4
 	VADDPS    Z4, Z1, Z1
 
-done_320:
+done_345:
 	VADDPS     Z3, Z1, Z1
 	VADDPS     Z0, Z2, Z0
 	VADDPS     Z0, Z1, Z0
@@ -8118,9 +8525,9 @@ TEXT ·sumSquaresAVX512(SB), NOSPLIT, $0-20
 	MOVQ    n+8(FP), CX
 	XORQ    DX, DX
 
-more_321:
+more_346:
 	CMPQ        CX, $+64
-	JL          enough_322
+	JL          enough_347
 	VMOVUPS     (AX)(DX*4), Z4
 	VFMADD231PS Z4, Z4, Z1
 	VMOVUPS     64(AX)(DX*4), Z4
@@ -8131,28 +8538,28 @@ more_321:
 	VFMADD231PS Z4, Z4, Z0
 	ADDQ        $+64, DX
 	SUBQ        $+64, CX
-	JMP         more_321
+	JMP         more_346
 
-enough_322:
-more_323:
+enough_347:
+more_348:
 	CMPQ        CX, $+16
-	JL          enough_324
+	JL          enough_349
 	VMOVUPS     (AX)(DX*4), Z4
 	VFMADD231PS Z4, Z4, Z1
 	ADDQ        $+16, DX
 	SUBQ        $+16, CX
-	JMP         more_323
+	JMP         more_348
 
-enough_324:
+enough_349:
 	TESTQ       CX, CX
-	JZ          done_325
+	JZ          done_350
 	MOVL        $-1, BX
 	BZHIL       CX, BX, BX
 	KMOVW       BX, K1
 	VMOVUPS.Z   (AX)(DX*4), K1, Z4
 	VFMADD231PS Z4, Z4, Z1
 
-done_325:
+done_350:
 	VADDPS     Z3, Z1, Z1
 	VADDPS     Z0, Z2, Z0
 	VADDPS     Z0, Z1, Z0
@@ -8181,9 +8588,9 @@ TEXT ·sumDeviationsAVX512(SB), NOSPLIT, $0-28
 	MOVQ         n+16(FP), CX
 	XORQ         DX, DX
 
-more_326:
+more_351:
 	CMPQ        CX, $+64
-	JL          enough_327
+	JL          enough_352
 	VMOVUPS     (AX)(DX*4), Z5
 	VSUBPS      Z0, Z5, Z5
 	VFMADD231PS Z5, Z5, Z2
@@ -8198,22 +8605,22 @@ more_326:
 	VFMADD231PS Z5, Z5, Z1
 	ADDQ        $+64, DX
 	SUBQ        $+64, CX
-	JMP         more_326
+	JMP         more_351
 
-enough_327:
-more_328:
+enough_352:
+more_353:
 	CMPQ        CX, $+16
-	JL          enough_329
+	JL          enough_354
 	VMOVUPS     (AX)(DX*4), Z5
 	VSUBPS      Z0, Z5, Z5
 	VFMADD231PS Z5, Z5, Z2
 	ADDQ        $+16, DX
 	SUBQ        $+16, CX
-	JMP         more_328
+	JMP         more_353
 
-enough_329:
+enough_354:
 	TESTQ       CX, CX
-	JZ          done_330
+	JZ          done_355
 	MOVL        $-1, BX
 	BZHIL       CX, BX, BX
 	KMOVW       BX, K1
@@ -8222,7 +8629,7 @@ enough_329:
 	VMOVAPS.Z   Z0, K1, Z0
 	VFMADD231PS Z0, Z0, Z2
 
-done_330:
+done_355:
 	VADDPS     Z4, Z2, Z0
 	VADDPS     Z1, Z3, Z1
 	VADDPS     Z1, Z0, Z0
@@ -8251,9 +8658,9 @@ TEXT ·dotAVX512(SB), NOSPLIT, $0-28
 	MOVQ    n+16(FP), DX
 	XORQ    BX, BX
 
-more_331:
+more_356:
 	CMPQ        DX, $+64
-	JL          enough_332
+	JL          enough_357
 	VMOVUPS     (CX)(BX*4), Z4
 	VMOVUPS     (AX)(BX*4), Z5
 	VFMADD231PS Z4, Z5, Z1
@@ -8268,22 +8675,22 @@ more_331:
 	VFMADD231PS Z4, Z5, Z0
 	ADDQ        $+64, BX
 	SUBQ        $+64, DX
-	JMP         more_331
+	JMP         more_356
 
-enough_332:
-more_333:
+enough_357:
+more_358:
 	CMPQ        DX, $+16
-	JL          enough_334
+	JL          enough_359
 	VMOVUPS     (CX)(BX*4), Z4
 	VMOVUPS     (AX)(BX*4), Z5
 	VFMADD231PS Z4, Z5, Z1
 	ADDQ        $+16, BX
 	SUBQ        $+16, DX
-	JMP         more_333
+	JMP         more_358
 
-enough_334:
+enough_359:
 	TESTQ       DX, DX
-	JZ          done_335
+	JZ          done_360
 	MOVL        $-1, SI
 	BZHIL       DX, SI, SI
 	KMOVW       SI, K1
@@ -8291,7 +8698,7 @@ enough_334:
 	VMOVUPS.Z   (AX)(BX*4), K1, Z5
 	VFMADD231PS Z4, Z5, Z1
 
-done_335:
+done_360:
 	VADDPS     Z3, Z1, Z1
 	VADDPS     Z0, Z2, Z0
 	VADDPS     Z0, Z1, Z0
@@ -8319,9 +8726,9 @@ TEXT ·largestAVX512(SB), NOSPLIT, $0-20
 	VMOVAPS      Z0, Z4
 	XORQ         DX, DX
 
-more_336:
+more_361:
 	CMPQ      CX, $+64
-	JL        enough_337
+	JL        enough_362
 	VMOVUPS   (AX)(DX*4), Z5
 	VCMPPS    $0x03, Z1, Z5, K1
 	VADDPS    Z1, Z5, Z6
@@ -8348,12 +8755,12 @@ more_336:
 	VMOVAPS   Z10, Z4
 	ADDQ      $+64, DX
 	SUBQ      $+64, CX
-	JMP       more_336
+	JMP       more_361
 
-enough_337:
-more_338:
+enough_362:
+more_363:
 	CMPQ      CX, $+16
-	JL        enough_339
+	JL        enough_364
 	VMOVUPS   (AX)(DX*4), Z5
 	VCMPPS    $0x03, Z1, Z5, K1
 	VADDPS    Z1, Z5, Z6
@@ -8362,11 +8769,11 @@ more_338:
 	VMOVAPS   Z11, Z1
 	ADDQ      $+16, DX
 	SUBQ      $+16, CX
-	JMP       more_338
+	JMP       more_363
 
-enough_339:
+enough_364:
 	TESTQ     CX, CX
-	JZ        done_340
+	JZ        done_365
 	MOVL      $-1, BX
 	BZHIL     CX, BX, BX
 	KMOVW     BX, K1
@@ -8378,7 +8785,7 @@ enough_339:
 	VBLENDMPS Z0, Z1, K1, Z13
 	VMOVAPS   Z13, Z1
 
-done_340:
+done_365:
 	VCMPPS     $0x03, Z3, Z1, K1
 	VADDPS     Z3, Z1, Z0
 	VMAXPS     Z1, Z3, Z1
@@ -8429,9 +8836,9 @@ TEXT ·softmaxAVX512(SB), NOSPLIT, $0-32
 	XORQ         BX, BX
 	MOVQ         DX, SI
 
-more_341:
+more_366:
 	CMPQ      SI, $+64
-	JL        enough_342
+	JL        enough_367
 	VMOVUPS   (CX)(BX*4), Z5
 	VCMPPS    $0x03, Z1, Z5, K1
 	VADDPS    Z1, Z5, Z6
@@ -8458,12 +8865,12 @@ more_341:
 	VMOVAPS   Z10, Z4
 	ADDQ      $+64, BX
 	SUBQ      $+64, SI
-	JMP       more_341
+	JMP       more_366
 
-enough_342:
-more_343:
+enough_367:
+more_368:
 	CMPQ      SI, $+16
-	JL        enough_344
+	JL        enough_369
 	VMOVUPS   (CX)(BX*4), Z5
 	VCMPPS    $0x03, Z1, Z5, K1
 	VADDPS    Z1, Z5, Z6
@@ -8472,11 +8879,11 @@ more_343:
 	VMOVAPS   Z11, Z1
 	ADDQ      $+16, BX
 	SUBQ      $+16, SI
-	JMP       more_343
+	JMP       more_368
 
-enough_344:
+enough_369:
 	TESTQ     SI, SI
-	JZ        done_345
+	JZ        done_370
 	MOVL      $-1, DI
 	BZHIL     SI, DI, DI
 	KMOVW     DI, K1
@@ -8488,7 +8895,7 @@ enough_344:
 	VBLENDMPS Z0, Z1, K1, Z13
 	VMOVAPS   Z13, Z1
 
-done_345:
+done_370:
 	VCMPPS     $0x03, Z3, Z1, K1
 	VADDPS     Z3, Z1, Z0
 	VMAXPS     Z1, Z3, Z1
@@ -8526,9 +8933,9 @@ done_345:
 	XORQ       BX, BX
 	MOVQ       DX, SI
 
-more_346:
+more_371:
 	CMPQ         SI, $+16
-	JL           enough_347
+	JL           enough_372
 	VMOVUPS      (CX)(BX*4), Z1
 	VSUBPS       Z20, Z1, Z1
 	VBROADCASTSS bits_42b20000<>+0(SB), Z2
@@ -8562,11 +8969,11 @@ more_346:
 	VADDPS       Z1, Z0, Z0
 	ADDQ         $+16, BX
 	SUBQ         $+16, SI
-	JMP          more_346
+	JMP          more_371
 
-enough_347:
+enough_372:
 	TESTQ        SI, SI
-	JZ           done_348
+	JZ           done_373
 	MOVL         $-1, DI
 	BZHIL        SI, DI, DI
 	KMOVW        DI, K1
@@ -8603,7 +9010,7 @@ enough_347:
 	VMOVAPS.Z    Z1, K1, Z1
 	VADDPS       Z1, Z0, Z0
 
-done_348:
+done_373:
 	VSHUFF32X4   $0x4e, Z0, Z0, Z1
 	VADDPS       Z1, Z0, Z0
 	VSHUFF32X4   $0xb1, Z0, Z0, Z1
@@ -8617,9 +9024,9 @@ done_348:
 	VDIVPS       Z0, Z1, Z0
 	XORQ         CX, CX
 
-more_349:
+more_374:
 	CMPQ    DX, $+64
-	JL      enough_350
+	JL      enough_375
 	VMOVUPS (AX)(CX*4), Z1
 	VMULPS  Z0, Z1, Z1
 	VMOVUPS Z1, (AX)(CX*4)
@@ -8634,22 +9041,22 @@ more_349:
 	VMOVUPS Z1, 192(AX)(CX*4)
 	ADDQ    $+64, CX
 	SUBQ    $+64, DX
-	JMP     more_349
+	JMP     more_374
 
-enough_350:
-more_351:
+enough_375:
+more_376:
 	CMPQ    DX, $+16
-	JL      enough_352
+	JL      enough_377
 	VMOVUPS (AX)(CX*4), Z1
 	VMULPS  Z0, Z1, Z1
 	VMOVUPS Z1, (AX)(CX*4)
 	ADDQ    $+16, CX
 	SUBQ    $+16, DX
-	JMP     more_351
+	JMP     more_376
 
-enough_352:
+enough_377:
 	TESTQ     DX, DX
-	JZ        done_353
+	JZ        done_378
 	MOVL      $-1, BX
 	BZHIL     DX, BX, BX
 	KMOVW     BX, K1
@@ -8657,7 +9064,7 @@ enough_352:
 	VMULPS    Z0, Z1, Z0
 	VMOVUPS   Z0, K1, (AX)(CX*4)
 
-done_353:
+done_378:
 	VZEROUPPER
 	RET
 
@@ -8671,9 +9078,9 @@ TEXT ·expShiftedAVX512(SB), NOSPLIT, $0-36
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_354:
+more_379:
 	CMPQ         DX, $+16
-	JL           enough_355
+	JL           enough_380
 	VMOVUPS      (CX)(BX*4), Z2
 	VSUBPS       Z0, Z2, Z2
 	VBROADCASTSS bits_42b20000<>+0(SB), Z3
@@ -8707,11 +9114,11 @@ more_354:
 	VADDPS       Z2, Z1, Z1
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_354
+	JMP          more_379
 
-enough_355:
+enough_380:
 	TESTQ        DX, DX
-	JZ           done_356
+	JZ           done_381
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -8748,7 +9155,7 @@ enough_355:
 	VMOVAPS.Z    Z0, K1, Z0
 	VADDPS       Z0, Z1, Z1
 
-done_356:
+done_381:
 	VSHUFF32X4 $0x4e, Z1, Z1, Z0
 	VADDPS     Z0, Z1, Z0
 	VSHUFF32X4 $0xb1, Z0, Z0, Z1
@@ -8770,9 +9177,9 @@ TEXT ·sumExpAVX512(SB), NOSPLIT, $0-28
 	MOVQ         n+16(FP), CX
 	XORQ         DX, DX
 
-more_357:
+more_382:
 	CMPQ         CX, $+16
-	JL           enough_358
+	JL           enough_383
 	VMOVUPS      (AX)(DX*4), Z2
 	VSUBPS       Z0, Z2, Z2
 	VBROADCASTSS bits_42b20000<>+0(SB), Z3
@@ -8805,11 +9212,11 @@ more_357:
 	VADDPS       Z2, Z1, Z1
 	ADDQ         $+16, DX
 	SUBQ         $+16, CX
-	JMP          more_357
+	JMP          more_382
 
-enough_358:
+enough_383:
 	TESTQ        CX, CX
-	JZ           done_359
+	JZ           done_384
 	MOVL         $-1, BX
 	BZHIL        CX, BX, BX
 	KMOVW        BX, K1
@@ -8845,7 +9252,7 @@ enough_358:
 	VMOVAPS.Z    Z0, K1, Z0
 	VADDPS       Z0, Z1, Z1
 
-done_359:
+done_384:
 	VSHUFF32X4 $0x4e, Z1, Z1, Z0
 	VADDPS     Z0, Z1, Z0
 	VSHUFF32X4 $0xb1, Z0, Z0, Z1
@@ -8873,9 +9280,9 @@ TEXT ·softmaxGradientAVX512(SB), NOSPLIT, $0-32
 	XORQ    SI, SI
 	MOVQ    BX, DI
 
-more_360:
+more_385:
 	CMPQ        DI, $+64
-	JL          enough_361
+	JL          enough_386
 	VMOVUPS     (CX)(SI*4), Z4
 	VMOVUPS     (DX)(SI*4), Z5
 	VFMADD231PS Z4, Z5, Z1
@@ -8890,22 +9297,22 @@ more_360:
 	VFMADD231PS Z4, Z5, Z0
 	ADDQ        $+64, SI
 	SUBQ        $+64, DI
-	JMP         more_360
+	JMP         more_385
 
-enough_361:
-more_362:
+enough_386:
+more_387:
 	CMPQ        DI, $+16
-	JL          enough_363
+	JL          enough_388
 	VMOVUPS     (CX)(SI*4), Z4
 	VMOVUPS     (DX)(SI*4), Z5
 	VFMADD231PS Z4, Z5, Z1
 	ADDQ        $+16, SI
 	SUBQ        $+16, DI
-	JMP         more_362
+	JMP         more_387
 
-enough_363:
+enough_388:
 	TESTQ       DI, DI
-	JZ          done_364
+	JZ          done_389
 	MOVL        $-1, R8
 	BZHIL       DI, R8, R8
 	KMOVW       R8, K1
@@ -8913,7 +9320,7 @@ enough_363:
 	VMOVUPS.Z   (DX)(SI*4), K1, Z5
 	VFMADD231PS Z4, Z5, Z1
 
-done_364:
+done_389:
 	VADDPS     Z3, Z1, Z1
 	VADDPS     Z0, Z2, Z0
 	VADDPS     Z0, Z1, Z0
@@ -8927,9 +9334,9 @@ done_364:
 	VADDPS     Z1, Z0, Z0
 	XORQ       SI, SI
 
-more_365:
+more_390:
 	CMPQ    BX, $+64
-	JL      enough_366
+	JL      enough_391
 	VMOVUPS (CX)(SI*4), Z1
 	VMOVUPS (DX)(SI*4), Z2
 	VSUBPS  Z0, Z2, Z2
@@ -8952,12 +9359,12 @@ more_365:
 	VMOVUPS Z1, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, BX
-	JMP     more_365
+	JMP     more_390
 
-enough_366:
-more_367:
+enough_391:
+more_392:
 	CMPQ    BX, $+16
-	JL      enough_368
+	JL      enough_393
 	VMOVUPS (CX)(SI*4), Z1
 	VMOVUPS (DX)(SI*4), Z2
 	VSUBPS  Z0, Z2, Z2
@@ -8965,11 +9372,11 @@ more_367:
 	VMOVUPS Z1, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, BX
-	JMP     more_367
+	JMP     more_392
 
-enough_368:
+enough_393:
 	TESTQ     BX, BX
-	JZ        done_369
+	JZ        done_394
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -8979,7 +9386,7 @@ enough_368:
 	VMULPS    Z0, Z1, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_369:
+done_394:
 	VZEROUPPER
 	RET
 
@@ -8995,9 +9402,9 @@ TEXT ·normalizeAVX512(SB), NOSPLIT, $0-48
 	MOVQ         n+40(FP), SI
 	XORQ         DI, DI
 
-more_370:
+more_395:
 	CMPQ        SI, $+64
-	JL          enough_371
+	JL          enough_396
 	VMOVUPS     (CX)(DI*4), Z2
 	VSUBPS      Z0, Z2, Z2
 	VMULPS      Z1, Z2, Z2
@@ -9032,12 +9439,12 @@ more_370:
 	VMOVUPS     Z4, 192(AX)(DI*4)
 	ADDQ        $+64, DI
 	SUBQ        $+64, SI
-	JMP         more_370
+	JMP         more_395
 
-enough_371:
-more_372:
+enough_396:
+more_397:
 	CMPQ        SI, $+16
-	JL          enough_373
+	JL          enough_398
 	VMOVUPS     (CX)(DI*4), Z2
 	VSUBPS      Z0, Z2, Z2
 	VMULPS      Z1, Z2, Z2
@@ -9048,11 +9455,11 @@ more_372:
 	VMOVUPS     Z4, (AX)(DI*4)
 	ADDQ        $+16, DI
 	SUBQ        $+16, SI
-	JMP         more_372
+	JMP         more_397
 
-enough_373:
+enough_398:
 	TESTQ       SI, SI
-	JZ          done_374
+	JZ          done_399
 	MOVL        $-1, R8
 	BZHIL       SI, R8, R8
 	KMOVW       R8, K1
@@ -9065,7 +9472,7 @@ enough_373:
 	VFMADD231PS Z0, Z1, Z2
 	VMOVUPS     Z2, K1, (AX)(DI*4)
 
-done_374:
+done_399:
 	VZEROUPPER
 	RET
 
@@ -9079,9 +9486,9 @@ TEXT ·normalizeGainAVX512(SB), NOSPLIT, $0-40
 	MOVQ         n+32(FP), BX
 	XORQ         SI, SI
 
-more_375:
+more_400:
 	CMPQ    BX, $+64
-	JL      enough_376
+	JL      enough_401
 	VMOVUPS (CX)(SI*4), Z1
 	VMULPS  Z0, Z1, Z1
 	VMOVUPS (DX)(SI*4), Z2
@@ -9104,12 +9511,12 @@ more_375:
 	VMOVUPS Z1, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, BX
-	JMP     more_375
+	JMP     more_400
 
-enough_376:
-more_377:
+enough_401:
+more_402:
 	CMPQ    BX, $+16
-	JL      enough_378
+	JL      enough_403
 	VMOVUPS (CX)(SI*4), Z1
 	VMULPS  Z0, Z1, Z1
 	VMOVUPS (DX)(SI*4), Z2
@@ -9117,11 +9524,11 @@ more_377:
 	VMOVUPS Z1, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, BX
-	JMP     more_377
+	JMP     more_402
 
-enough_378:
+enough_403:
 	TESTQ     BX, BX
-	JZ        done_379
+	JZ        done_404
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -9131,7 +9538,7 @@ enough_378:
 	VMULPS    Z1, Z0, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_379:
+done_404:
 	VZEROUPPER
 	RET
 
@@ -9152,9 +9559,9 @@ TEXT ·normSumsAVX512(SB), NOSPLIT, $0-48
 	MOVQ         n+32(FP), BX
 	XORQ         SI, SI
 
-more_380:
+more_405:
 	CMPQ        BX, $+32
-	JL          enough_381
+	JL          enough_406
 	VMOVUPS     (DX)(SI*4), Z6
 	VMOVUPS     (CX)(SI*4), Z7
 	VMULPS      Z7, Z6, Z6
@@ -9171,12 +9578,12 @@ more_380:
 	VFMADD231PS Z6, Z7, Z4
 	ADDQ        $+32, SI
 	SUBQ        $+32, BX
-	JMP         more_380
+	JMP         more_405
 
-enough_381:
-more_382:
+enough_406:
+more_407:
 	CMPQ        BX, $+16
-	JL          enough_383
+	JL          enough_408
 	VMOVUPS     (DX)(SI*4), Z6
 	VMOVUPS     (CX)(SI*4), Z7
 	VMULPS      Z7, Z6, Z6
@@ -9186,11 +9593,11 @@ more_382:
 	VFMADD231PS Z6, Z7, Z5
 	ADDQ        $+16, SI
 	SUBQ        $+16, BX
-	JMP         more_382
+	JMP         more_407
 
-enough_383:
+enough_408:
 	TESTQ       BX, BX
-	JZ          done_384
+	JZ          done_409
 	MOVL        $-1, DI
 	BZHIL       BX, DI, DI
 	KMOVW       DI, K1
@@ -9202,7 +9609,7 @@ enough_383:
 	VSUBPS      Z0, Z7, Z0
 	VFMADD231PS Z6, Z0, Z5
 
-done_384:
+done_409:
 	VADDPS     Z2, Z3, Z0
 	VSHUFF32X4 $0x4e, Z0, Z0, Z2
 	VADDPS     Z2, Z0, Z0
@@ -9244,9 +9651,9 @@ TEXT ·normGradientAVX512(SB), NOSPLIT, $0-56
 	MOVQ         n+48(FP), SI
 	XORQ         DI, DI
 
-more_385:
+more_410:
 	CMPQ         SI, $+32
-	JL           enough_386
+	JL           enough_411
 	VMOVUPS      (BX)(DI*4), Z4
 	VMOVUPS      (DX)(DI*4), Z5
 	VBROADCASTSS bits_80000000<>+0(SB), Z6
@@ -9273,12 +9680,12 @@ more_385:
 	VMOVUPS      Z4, 64(AX)(DI*4)
 	ADDQ         $+32, DI
 	SUBQ         $+32, SI
-	JMP          more_385
+	JMP          more_410
 
-enough_386:
-more_387:
+enough_411:
+more_412:
 	CMPQ         SI, $+16
-	JL           enough_388
+	JL           enough_413
 	VMOVUPS      (BX)(DI*4), Z4
 	VMOVUPS      (DX)(DI*4), Z5
 	VBROADCASTSS bits_80000000<>+0(SB), Z6
@@ -9293,11 +9700,11 @@ more_387:
 	VMOVUPS      Z4, (AX)(DI*4)
 	ADDQ         $+16, DI
 	SUBQ         $+16, SI
-	JMP          more_387
+	JMP          more_412
 
-enough_388:
+enough_413:
 	TESTQ        SI, SI
-	JZ           done_389
+	JZ           done_414
 	MOVL         $-1, R8
 	BZHIL        SI, R8, R8
 	KMOVW        R8, K1
@@ -9314,7 +9721,7 @@ enough_388:
 	VMULPS       Z2, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(DI*4)
 
-done_389:
+done_414:
 	VZEROUPPER
 	RET
 
@@ -9329,9 +9736,9 @@ TEXT ·addNormalizedAVX512(SB), NOSPLIT, $0-40
 	MOVQ         n+32(FP), BX
 	XORQ         SI, SI
 
-more_390:
+more_415:
 	CMPQ        BX, $+64
-	JL          enough_391
+	JL          enough_416
 	VMOVUPS     (CX)(SI*4), Z2
 	VSUBPS      Z0, Z2, Z2
 	VMULPS      Z1, Z2, Z2
@@ -9366,12 +9773,12 @@ more_390:
 	VMOVUPS     Z4, 192(AX)(SI*4)
 	ADDQ        $+64, SI
 	SUBQ        $+64, BX
-	JMP         more_390
+	JMP         more_415
 
-enough_391:
-more_392:
+enough_416:
+more_417:
 	CMPQ        BX, $+16
-	JL          enough_393
+	JL          enough_418
 	VMOVUPS     (CX)(SI*4), Z2
 	VSUBPS      Z0, Z2, Z2
 	VMULPS      Z1, Z2, Z2
@@ -9382,11 +9789,11 @@ more_392:
 	VMOVUPS     Z4, (AX)(SI*4)
 	ADDQ        $+16, SI
 	SUBQ        $+16, BX
-	JMP         more_392
+	JMP         more_417
 
-enough_393:
+enough_418:
 	TESTQ       BX, BX
-	JZ          done_394
+	JZ          done_419
 	MOVL        $-1, DI
 	BZHIL       BX, DI, DI
 	KMOVW       DI, K1
@@ -9399,7 +9806,7 @@ enough_393:
 	VFMADD231PS Z0, Z1, Z2
 	VMOVUPS     Z2, K1, (AX)(SI*4)
 
-done_394:
+done_419:
 	VZEROUPPER
 	RET
 
@@ -9413,9 +9820,9 @@ TEXT ·affineAVX512(SB), NOSPLIT, $0-32
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_395:
+more_420:
 	CMPQ        DX, $+64
-	JL          enough_396
+	JL          enough_421
 	VMOVUPS     (CX)(BX*4), Z2
 	VMOVAPS     Z1, Z3
 	VFMADD231PS Z2, Z0, Z3
@@ -9434,23 +9841,23 @@ more_395:
 	VMOVUPS     Z3, 192(AX)(BX*4)
 	ADDQ        $+64, BX
 	SUBQ        $+64, DX
-	JMP         more_395
+	JMP         more_420
 
-enough_396:
-more_397:
+enough_421:
+more_422:
 	CMPQ        DX, $+16
-	JL          enough_398
+	JL          enough_423
 	VMOVUPS     (CX)(BX*4), Z2
 	VMOVAPS     Z1, Z3
 	VFMADD231PS Z2, Z0, Z3
 	VMOVUPS     Z3, (AX)(BX*4)
 	ADDQ        $+16, BX
 	SUBQ        $+16, DX
-	JMP         more_397
+	JMP         more_422
 
-enough_398:
+enough_423:
 	TESTQ       DX, DX
-	JZ          done_399
+	JZ          done_424
 	MOVL        $-1, SI
 	BZHIL       DX, SI, SI
 	KMOVW       SI, K1
@@ -9459,7 +9866,7 @@ enough_398:
 	VFMADD231PS Z2, Z0, Z1
 	VMOVUPS     Z1, K1, (AX)(BX*4)
 
-done_399:
+done_424:
 	VZEROUPPER
 	RET
 
@@ -9473,9 +9880,9 @@ TEXT ·affineReLUAVX512(SB), NOSPLIT, $0-32
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_400:
+more_425:
 	CMPQ        DX, $+64
-	JL          enough_401
+	JL          enough_426
 	VMOVUPS     (CX)(BX*4), Z2
 	VMOVAPS     Z1, Z3
 	VFMADD231PS Z2, Z0, Z3
@@ -9502,12 +9909,12 @@ more_400:
 	VMOVUPS     Z2, 192(AX)(BX*4)
 	ADDQ        $+64, BX
 	SUBQ        $+64, DX
-	JMP         more_400
+	JMP         more_425
 
-enough_401:
-more_402:
+enough_426:
+more_427:
 	CMPQ        DX, $+16
-	JL          enough_403
+	JL          enough_428
 	VMOVUPS     (CX)(BX*4), Z2
 	VMOVAPS     Z1, Z3
 	VFMADD231PS Z2, Z0, Z3
@@ -9516,11 +9923,11 @@ more_402:
 	VMOVUPS     Z2, (AX)(BX*4)
 	ADDQ        $+16, BX
 	SUBQ        $+16, DX
-	JMP         more_402
+	JMP         more_427
 
-enough_403:
+enough_428:
 	TESTQ       DX, DX
-	JZ          done_404
+	JZ          done_429
 	MOVL        $-1, SI
 	BZHIL       DX, SI, SI
 	KMOVW       SI, K1
@@ -9531,7 +9938,7 @@ enough_403:
 	VMAXPS      Z1, Z0, Z0
 	VMOVUPS     Z0, K1, (AX)(BX*4)
 
-done_404:
+done_429:
 	VZEROUPPER
 	RET
 
@@ -9554,9 +9961,9 @@ TEXT ·sumsAboutAVX512(SB), NOSPLIT, $0-40
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_405:
+more_430:
 	CMPQ        DX, $+64
-	JL          enough_406
+	JL          enough_431
 	VMOVUPS     (CX)(BX*4), Z9
 	VADDPS      Z9, Z2, Z2
 	VMOVUPS     (AX)(BX*4), Z10
@@ -9579,12 +9986,12 @@ more_405:
 	VFMADD231PS Z9, Z10, Z5
 	ADDQ        $+64, BX
 	SUBQ        $+64, DX
-	JMP         more_405
+	JMP         more_430
 
-enough_406:
-more_407:
+enough_431:
+more_432:
 	CMPQ        DX, $+16
-	JL          enough_408
+	JL          enough_433
 	VMOVUPS     (CX)(BX*4), Z9
 	VADDPS      Z9, Z2, Z2
 	VMOVUPS     (AX)(BX*4), Z10
@@ -9592,11 +9999,11 @@ more_407:
 	VFMADD231PS Z9, Z10, Z6
 	ADDQ        $+16, BX
 	SUBQ        $+16, DX
-	JMP         more_407
+	JMP         more_432
 
-enough_408:
+enough_433:
 	TESTQ       DX, DX
-	JZ          done_409
+	JZ          done_434
 	MOVL        $-1, SI
 	BZHIL       DX, SI, SI
 	KMOVW       SI, K1
@@ -9606,7 +10013,7 @@ enough_408:
 	VSUBPS      Z0, Z10, Z0
 	VFMADD231PS Z9, Z0, Z6
 
-done_409:
+done_434:
 	VADDPS     Z4, Z2, Z0
 	VADDPS     Z1, Z3, Z1
 	VADDPS     Z1, Z0, Z0
@@ -9646,9 +10053,9 @@ TEXT ·combineAVX512(SB), NOSPLIT, $0-48
 	MOVQ         n+40(FP), BX
 	XORQ         SI, SI
 
-more_410:
+more_435:
 	CMPQ        BX, $+64
-	JL          enough_411
+	JL          enough_436
 	VMOVUPS     (CX)(SI*4), Z3
 	VMOVUPS     (DX)(SI*4), Z4
 	VMOVAPS     Z2, Z5
@@ -9679,12 +10086,12 @@ more_410:
 	VMOVUPS     Z4, 192(AX)(SI*4)
 	ADDQ        $+64, SI
 	SUBQ        $+64, BX
-	JMP         more_410
+	JMP         more_435
 
-enough_411:
-more_412:
+enough_436:
+more_437:
 	CMPQ        BX, $+16
-	JL          enough_413
+	JL          enough_438
 	VMOVUPS     (CX)(SI*4), Z3
 	VMOVUPS     (DX)(SI*4), Z4
 	VMOVAPS     Z2, Z5
@@ -9694,11 +10101,11 @@ more_412:
 	VMOVUPS     Z4, (AX)(SI*4)
 	ADDQ        $+16, SI
 	SUBQ        $+16, BX
-	JMP         more_412
+	JMP         more_437
 
-enough_413:
+enough_438:
 	TESTQ       BX, BX
-	JZ          done_414
+	JZ          done_439
 	MOVL        $-1, DI
 	BZHIL       BX, DI, DI
 	KMOVW       DI, K1
@@ -9710,7 +10117,7 @@ enough_413:
 	VFMADD231PS Z3, Z0, Z1
 	VMOVUPS     Z1, K1, (AX)(SI*4)
 
-done_414:
+done_439:
 	VZEROUPPER
 	RET
 
@@ -9730,9 +10137,9 @@ TEXT ·dropoutAVX512(SB), NOSPLIT, $0-40
 	XORQ         DX, DX
 	MOVQ         n+32(FP), BX
 
-rows_415:
+rows_440:
 	CMPQ         BX, $+32
-	JL           no_rows_416
+	JL           no_rows_441
 	VPADDD       Z0, Z5, Z6
 	VMOVAPS      Z1, Z7
 	VPADDD       Z7, Z6, Z6
@@ -9804,14 +10211,11 @@ rows_415:
 	VPADDD       Z6, Z5, Z5
 	ADDQ         $+32, DX
 	SUBQ         $+32, BX
-	JMP          rows_415
+	JMP          rows_440
 
-no_rows_416:
+no_rows_441:
 	VZEROUPPER
 	RET
-
-DATA bits_00000010<>+0(SB)/4, $0x00000010
-GLOBL bits_00000010<>(SB), RODATA|NOPTR, $4
 
 // func dotsAVX512(dst *float32, x *float32, rows *float32, which *int32, count int, n int)
 // Requires: AVX, AVX512DQ, AVX512F, BMI2, CMOV, MMX+
@@ -9819,7 +10223,7 @@ TEXT ·dotsAVX512(SB), NOSPLIT, $0-48
 	MOVQ x+8(FP), AX
 	XORQ CX, CX
 
-more_417:
+more_442:
 	MOVQ    count+32(FP), BX
 	DECQ    BX
 	LEAQ    (CX), DX
@@ -9912,9 +10316,9 @@ more_417:
 	MOVQ    n+40(FP), R12
 	XORQ    R13, R13
 
-more_418:
+more_443:
 	CMPQ        R12, $+32
-	JL          enough_419
+	JL          enough_444
 	VMOVUPS     (AX)(R13*4), Z8
 	PREFETCHT0  (R8)(R13*4)
 	VMOVUPS     (DX)(R13*4), Z9
@@ -9943,12 +10347,12 @@ more_418:
 	VFMADD231PS Z8, Z9, Z0
 	ADDQ        $+32, R13
 	SUBQ        $+32, R12
-	JMP         more_418
+	JMP         more_443
 
-enough_419:
-more_420:
+enough_444:
+more_445:
 	CMPQ        R12, $+16
-	JL          enough_421
+	JL          enough_446
 	VMOVUPS     (AX)(R13*4), Z8
 	PREFETCHT0  (R8)(R13*4)
 	VMOVUPS     (DX)(R13*4), Z9
@@ -9964,11 +10368,11 @@ more_420:
 	VFMADD231PS Z8, Z9, Z7
 	ADDQ        $+16, R13
 	SUBQ        $+16, R12
-	JMP         more_420
+	JMP         more_445
 
-enough_421:
+enough_446:
 	TESTQ       R12, R12
-	JZ          done_422
+	JZ          done_447
 	MOVL        $-1, R14
 	BZHIL       R12, R14, R14
 	KMOVW       R14, K1
@@ -9986,7 +10390,7 @@ enough_421:
 	VMOVUPS.Z   (DI)(R13*4), K1, Z9
 	VFMADD231PS Z8, Z9, Z7
 
-done_422:
+done_447:
 	VADDPS     Z2, Z1, Z1
 	VSHUFF32X4 $0x4e, Z1, Z1, Z2
 	VADDPS     Z2, Z1, Z1
@@ -10053,7 +10457,7 @@ done_422:
 	VMOVSS     X0, (BX)(DX*4)
 	ADDQ       $+4, CX
 	CMPQ       CX, count+32(FP)
-	JL         more_417
+	JL         more_442
 	VZEROUPPER
 	RET
 
@@ -10063,7 +10467,7 @@ TEXT ·squaredDistancesAVX512(SB), NOSPLIT, $0-48
 	MOVQ x+8(FP), AX
 	XORQ CX, CX
 
-more_423:
+more_448:
 	MOVQ    count+32(FP), BX
 	DECQ    BX
 	LEAQ    (CX), DX
@@ -10156,9 +10560,9 @@ more_423:
 	MOVQ    n+40(FP), R12
 	XORQ    R13, R13
 
-more_424:
+more_449:
 	CMPQ        R12, $+32
-	JL          enough_425
+	JL          enough_450
 	VMOVUPS     (AX)(R13*4), Z8
 	PREFETCHT0  (R8)(R13*4)
 	VMOVUPS     (DX)(R13*4), Z9
@@ -10195,12 +10599,12 @@ more_424:
 	VFMADD231PS Z8, Z8, Z0
 	ADDQ        $+32, R13
 	SUBQ        $+32, R12
-	JMP         more_424
+	JMP         more_449
 
-enough_425:
-more_426:
+enough_450:
+more_451:
 	CMPQ        R12, $+16
-	JL          enough_427
+	JL          enough_452
 	VMOVUPS     (AX)(R13*4), Z8
 	PREFETCHT0  (R8)(R13*4)
 	VMOVUPS     (DX)(R13*4), Z9
@@ -10220,11 +10624,11 @@ more_426:
 	VFMADD231PS Z8, Z8, Z7
 	ADDQ        $+16, R13
 	SUBQ        $+16, R12
-	JMP         more_426
+	JMP         more_451
 
-enough_427:
+enough_452:
 	TESTQ       R12, R12
-	JZ          done_428
+	JZ          done_453
 	MOVL        $-1, R14
 	BZHIL       R12, R14, R14
 	KMOVW       R14, K1
@@ -10246,7 +10650,7 @@ enough_427:
 	VSUBPS      Z8, Z9, Z8
 	VFMADD231PS Z8, Z8, Z7
 
-done_428:
+done_453:
 	VADDPS     Z2, Z1, Z1
 	VSHUFF32X4 $0x4e, Z1, Z1, Z2
 	VADDPS     Z2, Z1, Z1
@@ -10313,6 +10717,417 @@ done_428:
 	VMOVSS     X0, (BX)(DX*4)
 	ADDQ       $+4, CX
 	CMPQ       CX, count+32(FP)
-	JL         more_423
+	JL         more_448
 	VZEROUPPER
 	RET
+
+// func lessAVX512(dst *float32, x *float32, y *float32, n int)
+// Requires: AVX, AVX512F, BMI2
+TEXT ·lessAVX512(SB), NOSPLIT, $0-32
+	MOVQ         dst+0(FP), AX
+	MOVQ         x+8(FP), CX
+	MOVQ         y+16(FP), DX
+	VBROADCASTSS bits_3f800000<>+0(SB), Z0
+	MOVQ         n+24(FP), BX
+	XORQ         SI, SI
+
+more_454:
+	CMPQ      BX, $+64
+	JL        enough_455
+	VMOVUPS   (CX)(SI*4), Z1
+	VMOVUPS   (DX)(SI*4), Z2
+	VCMPPS    $0x11, Z2, Z1, K1
+	VMOVAPS.Z Z0, K1, Z1
+	VMOVUPS   Z1, (AX)(SI*4)
+	VMOVUPS   64(CX)(SI*4), Z1
+	VMOVUPS   64(DX)(SI*4), Z2
+	VCMPPS    $0x11, Z2, Z1, K1
+	VMOVAPS.Z Z0, K1, Z1
+	VMOVUPS   Z1, 64(AX)(SI*4)
+	VMOVUPS   128(CX)(SI*4), Z1
+	VMOVUPS   128(DX)(SI*4), Z2
+	VCMPPS    $0x11, Z2, Z1, K1
+	VMOVAPS.Z Z0, K1, Z1
+	VMOVUPS   Z1, 128(AX)(SI*4)
+	VMOVUPS   192(CX)(SI*4), Z1
+	VMOVUPS   192(DX)(SI*4), Z2
+	VCMPPS    $0x11, Z2, Z1, K1
+	VMOVAPS.Z Z0, K1, Z1
+	VMOVUPS   Z1, 192(AX)(SI*4)
+	ADDQ      $+64, SI
+	SUBQ      $+64, BX
+	JMP       more_454
+
+enough_455:
+more_456:
+	CMPQ      BX, $+16
+	JL        enough_457
+	VMOVUPS   (CX)(SI*4), Z1
+	VMOVUPS   (DX)(SI*4), Z2
+	VCMPPS    $0x11, Z2, Z1, K1
+	VMOVAPS.Z Z0, K1, Z1
+	VMOVUPS   Z1, (AX)(SI*4)
+	ADDQ      $+16, SI
+	SUBQ      $+16, BX
+	JMP       more_456
+
+enough_457:
+	TESTQ     BX, BX
+	JZ        done_458
+	MOVL      $-1, DI
+	BZHIL     BX, DI, DI
+	KMOVW     DI, K1
+	VMOVUPS.Z (CX)(SI*4), K1, Z1
+	VMOVUPS.Z (DX)(SI*4), K1, Z2
+	VCMPPS    $0x11, Z2, Z1, K2
+	VMOVAPS.Z Z0, K2, Z0
+	VMOVUPS   Z0, K1, (AX)(SI*4)
+
+done_458:
+	VZEROUPPER
+	RET
+
+// func lessEqualAVX512(dst *float32, x *float32, y *float32, n int)
+// Requires: AVX, AVX512F, BMI2
+TEXT ·lessEqualAVX512(SB), NOSPLIT, $0-32
+	MOVQ         dst+0(FP), AX
+	MOVQ         x+8(FP), CX
+	MOVQ         y+16(FP), DX
+	VBROADCASTSS bits_3f800000<>+0(SB), Z0
+	MOVQ         n+24(FP), BX
+	XORQ         SI, SI
+
+more_459:
+	CMPQ      BX, $+64
+	JL        enough_460
+	VMOVUPS   (CX)(SI*4), Z1
+	VMOVUPS   (DX)(SI*4), Z2
+	VCMPPS    $0x12, Z2, Z1, K1
+	VMOVAPS.Z Z0, K1, Z1
+	VMOVUPS   Z1, (AX)(SI*4)
+	VMOVUPS   64(CX)(SI*4), Z1
+	VMOVUPS   64(DX)(SI*4), Z2
+	VCMPPS    $0x12, Z2, Z1, K1
+	VMOVAPS.Z Z0, K1, Z1
+	VMOVUPS   Z1, 64(AX)(SI*4)
+	VMOVUPS   128(CX)(SI*4), Z1
+	VMOVUPS   128(DX)(SI*4), Z2
+	VCMPPS    $0x12, Z2, Z1, K1
+	VMOVAPS.Z Z0, K1, Z1
+	VMOVUPS   Z1, 128(AX)(SI*4)
+	VMOVUPS   192(CX)(SI*4), Z1
+	VMOVUPS   192(DX)(SI*4), Z2
+	VCMPPS    $0x12, Z2, Z1, K1
+	VMOVAPS.Z Z0, K1, Z1
+	VMOVUPS   Z1, 192(AX)(SI*4)
+	ADDQ      $+64, SI
+	SUBQ      $+64, BX
+	JMP       more_459
+
+enough_460:
+more_461:
+	CMPQ      BX, $+16
+	JL        enough_462
+	VMOVUPS   (CX)(SI*4), Z1
+	VMOVUPS   (DX)(SI*4), Z2
+	VCMPPS    $0x12, Z2, Z1, K1
+	VMOVAPS.Z Z0, K1, Z1
+	VMOVUPS   Z1, (AX)(SI*4)
+	ADDQ      $+16, SI
+	SUBQ      $+16, BX
+	JMP       more_461
+
+enough_462:
+	TESTQ     BX, BX
+	JZ        done_463
+	MOVL      $-1, DI
+	BZHIL     BX, DI, DI
+	KMOVW     DI, K1
+	VMOVUPS.Z (CX)(SI*4), K1, Z1
+	VMOVUPS.Z (DX)(SI*4), K1, Z2
+	VCMPPS    $0x12, Z2, Z1, K2
+	VMOVAPS.Z Z0, K2, Z0
+	VMOVUPS   Z0, K1, (AX)(SI*4)
+
+done_463:
+	VZEROUPPER
+	RET
+
+// func equalAVX512(dst *float32, x *float32, y *float32, n int)
+// Requires: AVX, AVX512F, BMI2
+TEXT ·equalAVX512(SB), NOSPLIT, $0-32
+	MOVQ         dst+0(FP), AX
+	MOVQ         x+8(FP), CX
+	MOVQ         y+16(FP), DX
+	VBROADCASTSS bits_3f800000<>+0(SB), Z0
+	MOVQ         n+24(FP), BX
+	XORQ         SI, SI
+
+more_464:
+	CMPQ      BX, $+64
+	JL        enough_465
+	VMOVUPS   (CX)(SI*4), Z1
+	VMOVUPS   (DX)(SI*4), Z2
+	VCMPPS    $0x00, Z2, Z1, K1
+	VMOVAPS.Z Z0, K1, Z1
+	VMOVUPS   Z1, (AX)(SI*4)
+	VMOVUPS   64(CX)(SI*4), Z1
+	VMOVUPS   64(DX)(SI*4), Z2
+	VCMPPS    $0x00, Z2, Z1, K1
+	VMOVAPS.Z Z0, K1, Z1
+	VMOVUPS   Z1, 64(AX)(SI*4)
+	VMOVUPS   128(CX)(SI*4), Z1
+	VMOVUPS   128(DX)(SI*4), Z2
+	VCMPPS    $0x00, Z2, Z1, K1
+	VMOVAPS.Z Z0, K1, Z1
+	VMOVUPS   Z1, 128(AX)(SI*4)
+	VMOVUPS   192(CX)(SI*4), Z1
+	VMOVUPS   192(DX)(SI*4), Z2
+	VCMPPS    $0x00, Z2, Z1, K1
+	VMOVAPS.Z Z0, K1, Z1
+	VMOVUPS   Z1, 192(AX)(SI*4)
+	ADDQ      $+64, SI
+	SUBQ      $+64, BX
+	JMP       more_464
+
+enough_465:
+more_466:
+	CMPQ      BX, $+16
+	JL        enough_467
+	VMOVUPS   (CX)(SI*4), Z1
+	VMOVUPS   (DX)(SI*4), Z2
+	VCMPPS    $0x00, Z2, Z1, K1
+	VMOVAPS.Z Z0, K1, Z1
+	VMOVUPS   Z1, (AX)(SI*4)
+	ADDQ      $+16, SI
+	SUBQ      $+16, BX
+	JMP       more_466
+
+enough_467:
+	TESTQ     BX, BX
+	JZ        done_468
+	MOVL      $-1, DI
+	BZHIL     BX, DI, DI
+	KMOVW     DI, K1
+	VMOVUPS.Z (CX)(SI*4), K1, Z1
+	VMOVUPS.Z (DX)(SI*4), K1, Z2
+	VCMPPS    $0x00, Z2, Z1, K2
+	VMOVAPS.Z Z0, K2, Z0
+	VMOVUPS   Z0, K1, (AX)(SI*4)
+
+done_468:
+	VZEROUPPER
+	RET
+
+// func notEqualAVX512(dst *float32, x *float32, y *float32, n int)
+// Requires: AVX, AVX512F, BMI2
+TEXT ·notEqualAVX512(SB), NOSPLIT, $0-32
+	MOVQ         dst+0(FP), AX
+	MOVQ         x+8(FP), CX
+	MOVQ         y+16(FP), DX
+	VBROADCASTSS bits_3f800000<>+0(SB), Z0
+	MOVQ         n+24(FP), BX
+	XORQ         SI, SI
+
+more_469:
+	CMPQ      BX, $+64
+	JL        enough_470
+	VMOVUPS   (CX)(SI*4), Z1
+	VMOVUPS   (DX)(SI*4), Z2
+	VCMPPS    $0x04, Z2, Z1, K1
+	VMOVAPS.Z Z0, K1, Z1
+	VMOVUPS   Z1, (AX)(SI*4)
+	VMOVUPS   64(CX)(SI*4), Z1
+	VMOVUPS   64(DX)(SI*4), Z2
+	VCMPPS    $0x04, Z2, Z1, K1
+	VMOVAPS.Z Z0, K1, Z1
+	VMOVUPS   Z1, 64(AX)(SI*4)
+	VMOVUPS   128(CX)(SI*4), Z1
+	VMOVUPS   128(DX)(SI*4), Z2
+	VCMPPS    $0x04, Z2, Z1, K1
+	VMOVAPS.Z Z0, K1, Z1
+	VMOVUPS   Z1, 128(AX)(SI*4)
+	VMOVUPS   192(CX)(SI*4), Z1
+	VMOVUPS   192(DX)(SI*4), Z2
+	VCMPPS    $0x04, Z2, Z1, K1
+	VMOVAPS.Z Z0, K1, Z1
+	VMOVUPS   Z1, 192(AX)(SI*4)
+	ADDQ      $+64, SI
+	SUBQ      $+64, BX
+	JMP       more_469
+
+enough_470:
+more_471:
+	CMPQ      BX, $+16
+	JL        enough_472
+	VMOVUPS   (CX)(SI*4), Z1
+	VMOVUPS   (DX)(SI*4), Z2
+	VCMPPS    $0x04, Z2, Z1, K1
+	VMOVAPS.Z Z0, K1, Z1
+	VMOVUPS   Z1, (AX)(SI*4)
+	ADDQ      $+16, SI
+	SUBQ      $+16, BX
+	JMP       more_471
+
+enough_472:
+	TESTQ     BX, BX
+	JZ        done_473
+	MOVL      $-1, DI
+	BZHIL     BX, DI, DI
+	KMOVW     DI, K1
+	VMOVUPS.Z (CX)(SI*4), K1, Z1
+	VMOVUPS.Z (DX)(SI*4), K1, Z2
+	VCMPPS    $0x04, Z2, Z1, K2
+	VMOVAPS.Z Z0, K2, Z0
+	VMOVUPS   Z0, K1, (AX)(SI*4)
+
+done_473:
+	VZEROUPPER
+	RET
+
+// func maxPoolAVX512(dst *float32, indices *float32, x *float32, first int, rows int, width int)
+// Requires: AVX, AVX512F, BMI2, CMOV
+TEXT ·maxPoolAVX512(SB), NOSPLIT, $0-48
+	MOVQ         dst+0(FP), AX
+	MOVQ         indices+8(FP), CX
+	MOVQ         x+16(FP), DX
+	MOVQ         width+40(FP), BX
+	MOVQ         width+40(FP), SI
+	SHRQ         $0x01, SI
+	MOVQ         SI, R8
+	ANDQ         $+15, R8
+	ADDQ         R8, R8
+	MOVQ         $+16, DI
+	CMPQ         R8, DI
+	CMOVQLT      R8, DI
+	SUBQ         DI, R8
+	MOVL         $-1, R9
+	BZHIL        DI, R9, R9
+	KMOVW        R9, K1
+	MOVL         $-1, DI
+	BZHIL        R8, DI, DI
+	KMOVW        DI, K2
+	LEAQ         width+40(FP), DI
+	VPBROADCASTD (DI), Z0
+	LEAQ         first+24(FP), DI
+	VPBROADCASTD (DI), Z1
+	VMOVUPS      iota<>+0(SB), Z2
+	VPADDD       Z2, Z2, Z2
+	VPADDD       Z2, Z1, Z1
+	MOVQ         rows+32(FP), DI
+
+rows_474:
+	CMPQ    DI, $+1
+	JL      no_rows_475
+	LEAQ    (DX)(BX*4), R8
+	VMOVAPS Z1, Z3
+	XORQ    R9, R9
+	MOVQ    SI, R10
+
+more_476:
+	CMPQ         R10, $+16
+	JL           enough_477
+	VMOVUPS      (DX)(R9*8), Z4
+	VMOVUPS      64(DX)(R9*8), Z5
+	VMOVAPS      Z2, Z6
+	VBROADCASTSS bits_00000001<>+0(SB), Z7
+	VPADDD       Z7, Z2, Z7
+	VPERMI2PS    Z5, Z4, Z6
+	VPERMI2PS    Z5, Z4, Z7
+	VBROADCASTSS bits_00000001<>+0(SB), Z4
+	VPADDD       Z4, Z3, Z4
+	VCMPPS       $0x12, Z6, Z7, K3
+	VCMPPS       $0x03, Z6, Z6, K4
+	KORW         K4, K3, K3
+	VBLENDMPS    Z6, Z7, K3, Z8
+	VBLENDMPS    Z3, Z4, K3, Z9
+	VPADDD       Z0, Z3, Z4
+	VMOVUPS      (R8)(R9*8), Z5
+	VMOVUPS      64(R8)(R9*8), Z6
+	VMOVAPS      Z2, Z7
+	VBROADCASTSS bits_00000001<>+0(SB), Z20
+	VPADDD       Z20, Z2, Z20
+	VPERMI2PS    Z6, Z5, Z7
+	VPERMI2PS    Z6, Z5, Z20
+	VBROADCASTSS bits_00000001<>+0(SB), Z5
+	VPADDD       Z5, Z4, Z5
+	VCMPPS       $0x12, Z7, Z20, K3
+	VCMPPS       $0x03, Z7, Z7, K4
+	KORW         K4, K3, K3
+	VBLENDMPS    Z7, Z20, K3, Z10
+	VBLENDMPS    Z4, Z5, K3, Z11
+	VCMPPS       $0x12, Z8, Z10, K3
+	VCMPPS       $0x03, Z8, Z8, K4
+	KORW         K4, K3, K3
+	VBLENDMPS    Z8, Z10, K3, Z12
+	VBLENDMPS    Z9, Z11, K3, Z13
+	VCVTDQ2PS    Z13, Z13
+	VMOVUPS      Z12, (AX)(R9*4)
+	VMOVUPS      Z13, (CX)(R9*4)
+	VBROADCASTSS bits_00000020<>+0(SB), Z4
+	VPADDD       Z4, Z3, Z3
+	ADDQ         $+16, R9
+	SUBQ         $+16, R10
+	JMP          more_476
+
+enough_477:
+	TESTQ        R10, R10
+	JZ           done_478
+	MOVL         $-1, R11
+	BZHIL        R10, R11, R11
+	KMOVW        R11, K3
+	VMOVUPS.Z    (DX)(R9*8), K1, Z4
+	VMOVUPS.Z    64(DX)(R9*8), K2, Z5
+	VMOVAPS      Z2, Z6
+	VBROADCASTSS bits_00000001<>+0(SB), Z7
+	VPADDD       Z7, Z2, Z7
+	VPERMI2PS    Z5, Z4, Z6
+	VPERMI2PS    Z5, Z4, Z7
+	VBROADCASTSS bits_00000001<>+0(SB), Z4
+	VPADDD       Z4, Z3, Z4
+	VCMPPS       $0x12, Z6, Z7, K4
+	VCMPPS       $0x03, Z6, Z6, K5
+	KORW         K5, K4, K4
+	VBLENDMPS    Z6, Z7, K4, Z14
+	VBLENDMPS    Z3, Z4, K4, Z15
+	VPADDD       Z0, Z3, Z4
+	VMOVUPS.Z    (R8)(R9*8), K1, Z5
+	VMOVUPS.Z    64(R8)(R9*8), K2, Z6
+	VMOVAPS      Z2, Z7
+	VBROADCASTSS bits_00000001<>+0(SB), Z20
+	VPADDD       Z20, Z2, Z20
+	VPERMI2PS    Z6, Z5, Z7
+	VPERMI2PS    Z6, Z5, Z20
+	VBROADCASTSS bits_00000001<>+0(SB), Z5
+	VPADDD       Z5, Z4, Z5
+	VCMPPS       $0x12, Z7, Z20, K4
+	VCMPPS       $0x03, Z7, Z7, K5
+	KORW         K5, K4, K4
+	VBLENDMPS    Z7, Z20, K4, Z16
+	VBLENDMPS    Z4, Z5, K4, Z17
+	VCMPPS       $0x12, Z14, Z16, K4
+	VCMPPS       $0x03, Z14, Z14, K5
+	KORW         K5, K4, K4
+	VBLENDMPS    Z14, Z16, K4, Z18
+	VBLENDMPS    Z15, Z17, K4, Z19
+	VCVTDQ2PS    Z19, Z19
+	VMOVUPS      Z18, K3, (AX)(R9*4)
+	VMOVUPS      Z19, K3, (CX)(R9*4)
+	VBROADCASTSS bits_00000020<>+0(SB), Z4
+	VPADDD       Z4, Z3, Z3
+
+done_478:
+	VPADDD Z0, Z0, Z3
+	VPADDD Z3, Z1, Z1
+	LEAQ   (R8)(BX*4), DX
+	LEAQ   (AX)(SI*4), AX
+	LEAQ   (CX)(SI*4), CX
+	SUBQ   $+1, DI
+	JMP    rows_474
+
+no_rows_475:
+	VZEROUPPER
+	RET
+
+DATA bits_00000020<>+0(SB)/4, $0x00000020
+GLOBL bits_00000020<>(SB), RODATA|NOPTR, $4

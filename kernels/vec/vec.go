@@ -1,7 +1,7 @@
 // Package vec implements the float32 kernels that training needs besides matrix multiplication: activation
-// functions and their gradients, sums, softmax, normalization and dropout. They use AVX-512 or AVX2 where available,
-// and pure Go elsewhere. In a rank or a gorun command, element-wise functions divide long slices among threads (see
-// gorun's --threads flag).
+// functions and their gradients, comparisons, sums, softmax, max pooling, normalization and dropout. They use AVX-512
+// or AVX2 where available, and pure Go elsewhere. In a rank or a gorun command, element-wise functions divide long
+// slices among threads (see gorun's --threads flag).
 //
 // Functions write len(dst) elements and panic if an input is shorter. An input may be dst itself, but must not
 // otherwise overlap it. Rounding differs between instruction sets. exp, log, tanh, sigmoid and erf are accurate to
@@ -17,6 +17,7 @@ type (
 	sum      func(x *float32, n int) float32
 	sumAbout func(x *float32, about float32, n int) float32
 	chosen   func(dst, x, rows *float32, which *int32, count, n int)
+	pooling  func(dst, indices, x *float32, first, rows, width int)
 )
 
 // A level holds all of this package's kernels for one instruction set.
@@ -26,6 +27,8 @@ type level struct {
 	exp, log, tanh, sigmoid, erf, gelu, geluTanh, silu, relu        unary
 	add, sub, mul, div, reluGradient, tanhGradient, sigmoidGradient binary
 	geluGradient, geluTanhGradient, siluGradient, softmaxGradient   binary
+	less, lessEqual, equal, notEqual                                binary
+	maxPool                                                         pooling
 	scale, addScaled                                                scaled
 	affine, affineReLU                                              affine
 	sum, sumSquares, largest                                        sum

@@ -29,6 +29,8 @@ func generate() (assembly.Files, error) {
 		w.channels()
 		w.dropout()
 		w.chosen()
+		w.comparisons()
+		w.maxPool()
 	}
 	return w.Files("vec", "simd")
 }

@@ -106,10 +106,12 @@ func (w *writer) negative(x vector) vector { return w.xor(x, w.bits(1<<31)) }
 // withSign returns x, which must not be negative, with the sign of s.
 func (w *writer) withSign(x, s vector) vector { return w.or(x, w.and(s, w.bits(1<<31))) }
 
-// Comparison predicates. All except unordered are false if an operand is NaN.
+// Comparison predicates. All except notEqual and unordered are false if an operand is NaN.
 const (
 	equal     = operand.U8(0x00)
 	less      = operand.U8(0x11)
+	lessEqual = operand.U8(0x12)
+	notEqual  = operand.U8(0x04)
 	unordered = operand.U8(0x03)
 )
 

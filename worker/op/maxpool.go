@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/gorun-ml/gorun/internal/sys/parallel"
+	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
 // MaxPool2D applies 2D max pooling to an operand of shape batch × channels × height × width. Ties go to the first
@@ -52,7 +53,7 @@ func (p MaxPool2D) Run(c *Call) {
 		x, out, saved := c.In[0].Data[lo*height*width:], c.Out.Data[lo*h*across:], c.Saved[lo*h*across:]
 		for range hi - lo {
 			if w.is2x2() {
-				maxOf2x2(x, out, saved, width, h, across)
+				vec.MaxPool2x2(out, saved, x, height, width)
 			} else {
 				w.max(x[:height*width], out, saved, height, width, h, across)
 			}
@@ -77,29 +78,6 @@ func (w window) max(x, out, saved []float32, height, width, h, across int) {
 				}
 			}
 			out[i*across+j], saved[i*across+j] = top, float32(place)
-		}
-	}
-}
-
-// maxOf2x2 is the fast path of window.max for 2 × 2 windows.
-func maxOf2x2(x, out, saved []float32, width, h, across int) {
-	for i := range h {
-		upper, lower := x[2*i*width:][:2*across], x[(2*i+1)*width:][:2*across]
-		tops, places := out[i*across:][:across], saved[i*across:][:across]
-		for j := range tops {
-			a, b, c, d := upper[2*j], upper[2*j+1], lower[2*j], lower[2*j+1]
-			// The comparisons are negated so that a NaN is selected, and a NaN that was selected stays.
-			first, second := 0, width
-			if !(b <= a) && a == a {
-				a, first = b, 1
-			}
-			if !(d <= c) && c == c {
-				c, second = d, width+1
-			}
-			if !(c <= a) && a == a {
-				a, first = c, second
-			}
-			tops[j], places[j] = a, float32(2*i*width+2*j+first)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
@@ -11,37 +12,36 @@ import (
 // one of + - * / ^, or a comparison (< > <= >= == !=), whose result is 1 for true and 0 for false.
 type Pairwise struct{ F string }
 
-// combination is a binary function in float64, with its two partial derivatives.
+// combination is the kernel of a binary function, with its two partial derivatives in float64.
 type combination struct {
-	of     func(a, b float64) float64
+	of     func(dst, a, b []float32)
 	slopes [2]func(a, b float64) float64
 }
 
 var combinations = map[string]combination{
-	"+": {func(a, b float64) float64 { return a + b }, slopes(func(a, b float64) float64 { return 1 }, func(a, b float64) float64 { return 1 })},
-	"-": {func(a, b float64) float64 { return a - b }, slopes(func(a, b float64) float64 { return 1 }, func(a, b float64) float64 { return -1 })},
-	"*": {func(a, b float64) float64 { return a * b }, slopes(func(a, b float64) float64 { return b }, func(a, b float64) float64 { return a })},
-	"/": {func(a, b float64) float64 { return a / b }, slopes(func(a, b float64) float64 { return 1 / b }, func(a, b float64) float64 { return -a / (b * b) })},
-	"^": {math.Pow, slopes(
+	"+": {vec.Add, slopes(func(a, b float64) float64 { return 1 }, func(a, b float64) float64 { return 1 })},
+	"-": {vec.Sub, slopes(func(a, b float64) float64 { return 1 }, func(a, b float64) float64 { return -1 })},
+	"*": {vec.Mul, slopes(func(a, b float64) float64 { return b }, func(a, b float64) float64 { return a })},
+	"/": {vec.Div, slopes(func(a, b float64) float64 { return 1 / b }, func(a, b float64) float64 { return -a / (b * b) })},
+	"^": {power, slopes(
 		func(a, b float64) float64 { return b * math.Pow(a, b-1) },
 		func(a, b float64) float64 { return math.Pow(a, b) * math.Log(a) })},
-	"<":  {of: func(a, b float64) float64 { return truth(a < b) }},
-	">":  {of: func(a, b float64) float64 { return truth(a > b) }},
-	"<=": {of: func(a, b float64) float64 { return truth(a <= b) }},
-	">=": {of: func(a, b float64) float64 { return truth(a >= b) }},
-	"==": {of: func(a, b float64) float64 { return truth(a == b) }},
-	"!=": {of: func(a, b float64) float64 { return truth(a != b) }},
+	"<":  {of: vec.Less},
+	">":  {of: func(dst, a, b []float32) { vec.Less(dst, b, a) }},
+	"<=": {of: vec.LessEqual},
+	">=": {of: func(dst, a, b []float32) { vec.LessEqual(dst, b, a) }},
+	"==": {of: vec.Equal},
+	"!=": {of: vec.NotEqual},
 }
 
 func slopes(a, b func(a, b float64) float64) [2]func(a, b float64) float64 {
 	return [2]func(a, b float64) float64{a, b}
 }
 
-func truth(holds bool) float64 {
-	if holds {
-		return 1
+func power(dst, a, b []float32) {
+	for i := range dst {
+		dst[i] = float32(math.Pow(float64(a[i]), float64(b[i])))
 	}
-	return 0
 }
 
 // Shape returns the result's shape: the operands' common shape, or that of the larger operand if the other is a
@@ -85,41 +85,47 @@ func (p Pairwise) Backward(in []Shape) Backward {
 // Run computes the operator's result on the CPU, in one pass over the data.
 func (p Pairwise) Run(c *Call) {
 	out, a, b := c.Out.Data, c.In[0].Data, c.In[1].Data
-	stepA, stepB := step(a, out), step(b, out)
+	blocks := pairwiseBlocks{combinations[p.F].of, out, a, b}
 	switch {
-	case p.F == "+" && stepA&stepB == 1:
-		vec.Add(out, a, b)
-	case p.F == "-" && stepA&stepB == 1:
-		vec.Sub(out, a, b)
-	case p.F == "/" && stepA&stepB == 1:
-		vec.Div(out, a, b)
-	case p.F == "+":
-		for i, j, k := 0, 0, 0; i < len(out); i, j, k = i+1, j+stepA, k+stepB {
-			out[i] = a[j] + b[k]
-		}
-	case p.F == "-":
-		for i, j, k := 0, 0, 0; i < len(out); i, j, k = i+1, j+stepA, k+stepB {
-			out[i] = a[j] - b[k]
-		}
-	case p.F == "*" && stepA&stepB == 1:
-		vec.Mul(out, a, b)
-	case p.F == "*" && stepA == 1:
+	case p.F == "*" && len(b) < len(out):
 		vec.Scale(out, a, b[0])
-	case p.F == "*" && stepB == 1:
+		return
+	case p.F == "*" && len(a) < len(out):
 		vec.Scale(out, b, a[0])
-	case p.F == "*":
-		for i, j, k := 0, 0, 0; i < len(out); i, j, k = i+1, j+stepA, k+stepB {
-			out[i] = a[j] * b[k]
-		}
-	case p.F == "/":
-		for i, j, k := 0, 0, 0; i < len(out); i, j, k = i+1, j+stepA, k+stepB {
-			out[i] = a[j] / b[k]
-		}
-	default:
-		f := combinations[p.F].of
-		for i, j, k := 0, 0, 0; i < len(out); i, j, k = i+1, j+stepA, k+stepB {
-			out[i] = float32(f(float64(a[j]), float64(b[k])))
-		}
+		return
+	case len(b) < len(out):
+		blocks.b = c.Work.Floats(min(len(out), pairwiseBlock))
+		fill(blocks.b, b[0])
+	case len(a) < len(out):
+		blocks.a = c.Work.Floats(min(len(out), pairwiseBlock))
+		fill(blocks.a, a[0])
+	}
+	cost := parallel.Elements(2 * len(out))
+	if p.F == "^" {
+		cost = parallel.Elements(scalarPasses * len(out))
+	}
+	parallel.For((len(out)+pairwiseBlock-1)/pairwiseBlock, cost, blocks, pairwiseBlocks.run)
+}
+
+const (
+	// pairwiseBlock is the number of elements per kernel call. A block stays in the L1 cache.
+	pairwiseBlock = 1 << 10
+	// scalarPasses estimates the cost of one function call per element, in vectorized passes.
+	scalarPasses = 16
+)
+
+// pairwiseBlocks holds a kernel and its arguments. A scalar operand is repeated to the length of one block, so one
+// kernel serves tensors and scalars on either side.
+type pairwiseBlocks struct {
+	kernel    func(dst, a, b []float32)
+	out, a, b []float32
+}
+
+// run computes the blocks [lo, hi).
+func (p pairwiseBlocks) run(_ *parallel.Thread, lo, hi int) {
+	stepA, stepB := step(p.a, p.out), step(p.b, p.out)
+	for i := lo * pairwiseBlock; i < hi*pairwiseBlock; i += pairwiseBlock {
+		p.kernel(p.out[i:min(i+pairwiseBlock, len(p.out))], p.a[i*stepA:], p.b[i*stepB:])
 	}
 }
 
@@ -146,26 +152,30 @@ func (pairwiseGradient) InPlace() {}
 
 func (p pairwiseGradient) Run(c *Call) {
 	out, given, a, b := c.Out.Data, c.In[0].Data, c.In[1].Data, c.In[2].Data
-	slope := combinations[p.F].slopes[p.Of]
-	stepA, stepB := step(a, out), step(b, out)
 	switch other := [2][]float32{b, a}[p.Of]; {
 	case p.F == "+" || p.F == "-" && p.Of == 0:
 		copy(out, given)
-		return
 	case p.F == "-":
 		vec.Scale(out, given, -1)
-		return
 	case p.F == "/" && p.Of == 0 && len(b) == len(out):
 		vec.Div(out, given, b)
-		return
+	case p.F == "/" && p.Of == 0:
+		vec.Scale(out, given, 1/b[0])
 	case p.F == "*" && len(other) == len(out):
 		vec.Mul(out, given, other)
-		return
 	case p.F == "*":
 		vec.Scale(out, given, other[0])
-		return
+	default:
+		parallel.For(len(out), c.passes(scalarPasses), bind(p, c), pairwiseGradientRange)
 	}
-	for i, j, k := 0, 0, 0; i < len(out); i, j, k = i+1, j+stepA, k+stepB {
-		out[i] = given[i] * float32(slope(float64(a[j]), float64(b[k])))
+}
+
+// pairwiseGradientRange computes the elements [lo, hi) of a gradient that has no vectorized kernel.
+func pairwiseGradientRange(c bound[pairwiseGradient], _ *parallel.Thread, lo, hi int) {
+	out, given, a, b := c.Out.Data, c.In[0].Data, c.In[1].Data, c.In[2].Data
+	slope := combinations[c.op.F].slopes[c.op.Of]
+	stepA, stepB := step(a, out), step(b, out)
+	for i := lo; i < hi; i++ {
+		out[i] = given[i] * float32(slope(float64(a[i*stepA]), float64(b[i*stepB])))
 	}
 }

@@ -163,9 +163,7 @@ func (b Broadcast) Run(c *Call) {
 		row := out[i : i+n]
 		switch stepX {
 		case 0:
-			for k := range row {
-				row[k] = x[j]
-			}
+			fill(row, x[j])
 		case 1:
 			copy(row, x[j:])
 		default:
@@ -174,6 +172,18 @@ func (b Broadcast) Run(c *Call) {
 			}
 		}
 	})
+}
+
+// fill sets every element of x to v. After the first few elements it doubles the filled prefix with copy, which is
+// vectorized.
+func fill(x []float32, v float32) {
+	n := min(len(x), 32)
+	for i := range x[:n] {
+		x[i] = v
+	}
+	for n < len(x) {
+		n += copy(x[n:], x[:n])
+	}
 }
 
 // reduced returns the shape of a reduction over the given axes.

@@ -27,6 +27,9 @@ func prepare(t *testing.T, o op.Op, in []op.View, saved []float32) *op.Call {
 	}
 	c := &op.Call{In: in, Saved: saved, Work: new(op.Workspace), Draw: op.Draw{Train: true, Seed: 7}}
 	c.Out = op.View{Shape: shape, Data: slices.Repeat([]float32{float32(math.NaN())}, shape.Size())}
+	if len(in[0].Shape) == 0 {
+		return c
+	}
 	for i := range in[0].Shape[0] - 1 {
 		c.Draw.Samples = append(c.Draw.Samples, 100+i)
 	}
@@ -99,6 +102,12 @@ func TestThreadsKeepBitsAndDoNotAllocate(t *testing.T) {
 		{op.Product{TransB: true}, []op.View{text, text}},
 		{op.Conv2D{Bias: true}, []op.View{images, uniform(37, 37, 1, 1), channel}},
 		{op.MaxPool2D{Kernel: [2]int{3, 3}, Stride: [2]int{2, 2}}, []op.View{images}},
+		{op.MaxPool2D{Kernel: [2]int{2, 2}}, []op.View{images}},
+		{op.Pairwise{F: ">="}, []op.View{text, uniform(1)}},
+		{op.Pairwise{F: "<"}, []op.View{text, uniform(9, 70, 264)}},
+		{op.Pairwise{F: "-"}, []op.View{uniform(1), text}},
+		{op.Pairwise{F: "/"}, []op.View{text, uniform(1)}},
+		{op.Pairwise{F: "^"}, []op.View{uniform(9, 2000), uniform(9, 2000)}},
 		{op.BatchMoments{}, []op.View{images, mask, channel}},
 		{op.BatchNorm{ReLU: true}, []op.View{images, mask, uniform(3, 37), channel, channel, channel, channel}},
 	} {

@@ -105,14 +105,26 @@ func (st *State) rollBack() {
 	}
 }
 
-// checkForeign rejects flags that work only with a model that gorun runs itself.
+// elidable is a Foreign state that can save the cost of snapshots that nothing will read.
+type elidable interface {
+	// NeverRestored is called before the first generation if the job will not save, roll back or transfer a snapshot.
+	// Ranks may still compare their snapshots.
+	NeverRestored()
+}
+
+// checkForeign rejects flags that work only with a model that gorun runs itself. It also tells an elidable state if
+// the flags leave its snapshots unused.
 func (p *process) checkForeign(st *State) error {
+	stopsOnNaN := cmp.Or(p.guards.OnNaN, control.OnNaNStop) == control.OnNaNStop
+	if state, ok := st.Foreign.(elidable); ok && !p.elastic && p.saves.Dir == "" && p.histograms.Every == 0 && stopsOnNaN {
+		state.NeverRestored()
+	}
 	_, replicated := st.Foreign.(Replicated)
 	switch {
 	case st.Foreign == nil:
 	case st.Model != nil || len(st.Extra) > 0:
 		return errors.New("a worker.State with Foreign set must not have a Model or Extra")
-	case !replicated && cmp.Or(p.guards.OnNaN, control.OnNaNStop) != control.OnNaNStop:
+	case !replicated && !stopsOnNaN:
 		return BadInput(errors.New("--on-nan: this program applies its gradients itself: remove the flag"))
 	case p.scale && !p.guards.Benchmark: // a benchmark detects how the batch scales
 		return BadInput(errors.New("--scale-batch: this program chooses its batch itself: remove the flag"))

@@ -10,17 +10,6 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// discardingSolver zeroes the gradients without applying them.
-type discardingSolver struct{}
-
-func (discardingSolver) Step(model []G.ValueGrad) error {
-	for _, w := range model {
-		grad, _ := w.Grad()
-		clear(vector(grad).Bytes)
-	}
-	return nil
-}
-
 func TestSteadyStepAllocations(t *testing.T) {
 	if testsize.Race {
 		t.Skip("sync.Pool drops items under the race detector")
@@ -33,7 +22,7 @@ func TestSteadyStepAllocations(t *testing.T) {
 			ranks(n, func(job *Job, _ int) []float64 {
 				m := newRegression(G.Float64, batch, 1, nil)
 				m.backward(0, sample)
-				s, model := job.Solver(discardingSolver{}, m.learnables), G.NodesToValueGrads(m.learnables)
+				s, model := job.Solver(adam(), m.learnables), G.NodesToValueGrads(m.learnables)
 				for i, b := range job.Batches(n*(warm+measured+1), 1, 1) {
 					switch i {
 					case n * warm:

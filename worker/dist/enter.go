@@ -58,6 +58,7 @@ func (l *loop) load(s session) error {
 		return nil
 	}
 	j.attach(s)
+	l.unread = sn.neverRestored && s.Size() == 1
 	if mismatch == nil {
 		mismatch = l.checkArguments()
 	}

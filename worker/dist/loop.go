@@ -17,6 +17,7 @@ type loop struct {
 
 	entered     bool
 	at          progress // current position; ahead of the snapshot's while gradients accumulate
+	unread      bool     // nothing reads the tensors of a step's snapshot: they are neither restored nor compared
 	accumulated bool     // the ranks have gradients from earlier passes
 	unapplied   bool     // the snapshot that was loaded last has gradients
 	trialIn     uint64   // the generation whose ranks have agreed to compare their data now, or 0

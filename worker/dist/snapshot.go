@@ -38,6 +38,8 @@ type snapshot struct {
 	live     *state
 	attached bool // the program has continued from this snapshot
 	encoded  encodedSnapshot
+
+	neverRestored bool // the job has no checkpoints, no recovery and no rollback
 }
 
 // encodedSnapshot is the memory for the result of snapshot.Tensors, which ranks compare in every step.
@@ -71,6 +73,11 @@ func (sn *snapshot) take(p progress, tensors []worker.Tensor) {
 		held.Data.Type = t.Data.Type
 		copy(held.Data.Bytes, t.Data.Bytes)
 	}
+	sn.moveTo(p)
+}
+
+// moveTo sets the snapshot's position without changing its tensors.
+func (sn *snapshot) moveTo(p progress) {
 	p.Serial = sn.progress.Serial
 	sn.progress = p
 	sn.rewind()
@@ -89,6 +96,8 @@ func (sn *snapshot) withPrefix(prefix string) []worker.Tensor {
 }
 
 func (sn *snapshot) Held() (steps int, ok bool) { return sn.progress.Step, sn.progress.Loop > 0 }
+
+func (sn *snapshot) NeverRestored() { sn.neverRestored = true }
 
 func (sn *snapshot) Drop() { *sn = snapshot{roster: sn.roster, live: sn.live} }
 

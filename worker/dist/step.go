@@ -125,7 +125,7 @@ func (l *loop) endPass(left bool) {
 	}
 	// While gradients accumulate there is no snapshot, so a replacement repeats all passes that made them.
 	p.outcome.Snapshot = p.stepped || next.loopEnded() || len(j.state.solvers) == 0
-	own.flags[flagGradients] = p.outcome.Snapshot && l.kind != implicit && j.state.hasGradients()
+	own.flags[flagGradients] = p.outcome.Snapshot && l.copiesState(next) && l.kind != implicit && j.state.hasGradients()
 	own.flags[flagTrial] = p.stepped && !left && l.trialDue()
 	statistics := j.state.statistics()
 	r, attached := j.exchange(own, func(s session, all signals) error {
@@ -162,6 +162,10 @@ func (l *loop) endPass(left bool) {
 	}
 }
 
+// copiesState reports whether the snapshot at position next needs a copy of the program's tensors. The one at the
+// end of a loop always does, because it tells the next loop whether there are unapplied gradients.
+func (l *loop) copiesState(next progress) bool { return !l.unread || next.loopEnded() }
+
 // commit takes the snapshot at position next, with the averaged batch norm statistics, and ends the step. It is
 // collective.
 func (l *loop) commit(s session, all signals, next progress, statistics []byte) (err error) {
@@ -172,7 +176,7 @@ func (l *loop) commit(s session, all signals, next progress, statistics []byte) 
 			return err
 		}
 	}
-	if next.loopEnded() {
+	if next.loopEnded() && !l.unread {
 		extra = append(extra, l.undoRecords()...)
 	}
 	unpack(j.state.statistics(), statistics)
@@ -180,11 +184,16 @@ func (l *loop) commit(s session, all signals, next progress, statistics []byte) 
 		next.Last = l.recordPass()
 	}
 	began, resized := time.Now(), sn.journal.Resized
-	if !resized {
+	switch {
+	case resized: // the program has left the loop, so the step cannot be repeated
+		if err := j.takeFromRank0(s, next, extra); err != nil {
+			return err
+		}
+	case l.copiesState(next):
 		l.tensors = j.state.appendTensors(l.tensors[:0])
 		sn.take(next, append(l.tensors, extra...))
-	} else if err := j.takeFromRank0(s, next, extra); err != nil { // the program has left the loop, so the step cannot be repeated
-		return err
+	default:
+		sn.moveTo(next)
 	}
 	p.outcome.Optimizer += time.Since(began)
 	if err := l.endStep(s, next); err != nil {

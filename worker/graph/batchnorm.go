@@ -102,7 +102,7 @@ func (d *description) replaceNorms(strides []stride, frozen func(name string) bo
 		if (stockNode{n}).field("training").Bool() && !frozen(mean.Name()) && !frozen(variance.Name()) {
 			y = d.normByBatch(&c, n, mean, variance, repeats)
 		} else {
-			y = d.normByStatistics(&c, n, mean, variance)
+			y = c.normByStatistics(childrenOf(n)[0], mean, variance, epsilonOf(n))
 		}
 		if c.err != nil {
 			return c.err
@@ -167,11 +167,11 @@ func (d *description) normByBatch(c *chain, norm, mean, variance *G.Node, repeat
 }
 
 // normByStatistics normalizes with the running statistics, even during training.
-func (d *description) normByStatistics(c *chain, norm, mean, variance *G.Node) *G.Node {
-	shape := norm.Shape()
+func (c *chain) normByStatistics(x, mean, variance *G.Node, epsilon float32) *G.Node {
+	shape := x.Shape()
 	channels := slices.Repeat([]int{1}, len(shape))
 	channels[1] = shape[1]
 	spread := func(n *G.Node) *G.Node { return c.broadcast(c.reshape(n, channels...), shape...) }
-	deviation := c.apply(op.Pointwise{F: "sqrt"}, c.apply(op.Add{}, variance, filled(d.graph, shape[1], epsilonOf(norm))))
-	return c.apply(op.Pairwise{F: "/"}, c.apply(op.Pairwise{F: "-"}, childrenOf(norm)[0], spread(mean)), spread(deviation))
+	deviation := c.apply(op.Pointwise{F: "sqrt"}, c.apply(op.Add{}, variance, filled(mean.Graph(), shape[1], epsilon)))
+	return c.apply(op.Pairwise{F: "/"}, c.apply(op.Pairwise{F: "-"}, x, spread(mean)), spread(deviation))
 }

@@ -1,6 +1,7 @@
 package graph
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -12,6 +13,8 @@ import (
 
 // unreliableOps lists the operators for which gorgonia computes wrong values with some shapes or arguments.
 var unreliableOps = []string{"sumOp", "maxOp", "byIndicesOp", "maxPoolOp", "avgPoolOp", "sparsemaxOp"}
+
+var errWrongValues = errors.New("gorgonia computes wrong values")
 
 // checkAgreement returns an error if gorgonia's values for n are not scale times gorun's values for exported.
 // Weights trained on gorgonia's VM fit gorgonia's values, so the exported model would differ from the trained model.
@@ -40,10 +43,7 @@ func checkAgreement(n, exported *G.Node, scale float32) error {
 	got, ran := evaluateOnGorgonia(n, operands)
 	same := func(a, b float32) bool { return max(a-b, b-a) <= 1e-4*max(1, b) }
 	if ran && !slices.EqualFunc(got, want, same) {
-		return fmt.Errorf("gorgonia computes wrong values for %s of %v, "+
-			"so the exported model would differ from the trained one: "+
-			"use graph.Apply with an operator of package op, or train with graph.New (docs/reference/operators.md)",
-			stock[typeOf(n)].call, childrenOf(n)[0].Shape())
+		return fmt.Errorf("%w for %s of %v", errWrongValues, stock[typeOf(n)].call, childrenOf(n)[0].Shape())
 	}
 	return nil
 }

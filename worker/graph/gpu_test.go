@@ -143,3 +143,5 @@ func TestRoundingOnGPU(t *testing.T) {
 		}
 	}
 }
+
+func TestMachineOnGPU(t *testing.T) { checkTapePrograms(t, openGPU(t)) }

@@ -2,7 +2,8 @@
 //
 // Start with [New]. It takes a function that builds the graph for a given batch size and returns a [Net], which
 // lists the inputs, parameters, losses and outputs. [Solver] adapts a gorgonia solver, and [Between] selects part
-// of an existing graph for export. To keep your own VM and training loop, use package dist instead.
+// of an existing graph for export. To keep your own training loop, use package dist, which runs an existing graph
+// on a [Machine].
 //
 // gorgonia is used only to describe the network. gorun orders the backward pass, plans the memory and runs the
 // operators. It can therefore overlap the all-reduce of finished gradients with the rest of the backward pass.

@@ -18,6 +18,11 @@ type read struct {
 	key  readKey
 }
 
+// readOf returns the call of gorgonia.Read that has made n.
+func readOf(n *G.Node) read {
+	return read{node: childrenOf(n)[0], into: (*G.Value)(stockNode{n}.field("into").UnsafePointer())}
+}
+
 // readKey identifies a call of gorgonia.Read by its position among a graph's Read calls and by their total count.
 // The same call therefore has the same key each time the graph is built.
 type readKey struct{ position, count int }
@@ -27,7 +32,7 @@ func (d *description) findReads() {
 	var all []read
 	for _, n := range d.graph.AllNodes() {
 		if typeOf(n) == "readOp" {
-			all = append(all, read{node: childrenOf(n)[0], into: (*G.Value)(stockNode{n}.field("into").UnsafePointer())})
+			all = append(all, readOf(n))
 		}
 	}
 	known := d.listed()

@@ -73,9 +73,7 @@ func (s *Subgraph) Build(to nn.Backend, rows int) (built nn.Built, err error) {
 
 // inference is a float32 copy of a Subgraph, in a separate graph.
 type inference struct {
-	graph                    *G.ExprGraph
-	copies                   map[*G.Node]*G.Node
-	memory                   map[*G.Node][]float32 // of all leaves
+	float32Graph
 	inputs, weights, outputs []named
 	warnings                 []string
 }
@@ -102,7 +100,7 @@ func (s *Subgraph) copy() (*inference, error) {
 	if len(s.inputs) == 0 || len(s.outputs) == 0 || slices.Contains(slices.Concat(s.inputs, s.outputs), nil) {
 		return nil, errors.New("graph.Between needs at least one input and one output, and no node may be nil")
 	}
-	c := &inference{graph: G.NewGraph(), copies: make(map[*G.Node]*G.Node), memory: make(map[*G.Node][]float32)}
+	c := &inference{float32Graph: newFloat32Graph()}
 	for i, n := range s.inputs {
 		if c.copies[n] != nil {
 			return nil, fmt.Errorf("input %d of graph.Between is listed twice", i)
@@ -153,36 +151,22 @@ func (c *inference) node(n *G.Node) (_ *G.Node, err error) {
 		made = operands[0]
 	case typeOf(n) == "dropoutOp": // kept, so that gorgonia merges no nodes that were distinct
 		made, err = Apply(op.Dropout{P: 0.5, Layer: strconv.FormatInt(n.ID(), 10)}, operands...)
-	case typeOf(n) == "maxPoolOp" || typeOf(n) == "avgPoolOp":
-		made, err = c.pool(n, operands[0])
 	case typeOf(n) == "BatchNormOp":
 		made, err = c.batchNorm(stockNode{n}, operands[0])
 	default:
-		err = checkAgreement(n, n, 1)
-		made = G.NewUniqueNode(G.WithType(typeFor(n)), G.WithOp(n.Op()), G.WithChildren(operands),
-			G.In(c.graph), G.WithShape(n.Shape()...))
+		if made, err = c.operator(n, operands); errors.Is(err, errWrongValues) {
+			err = fmt.Errorf("%w, so the exported model would differ from the trained one: "+
+				"use graph.Apply with an operator of package op, or train with graph.New (docs/reference/operators.md)", err)
+		}
 	}
 	c.copies[n] = made
 	return made, err
 }
 
-// typeFor returns the gorgonia type of n, with float64 replaced by float32.
-func typeFor(n *G.Node) hm.Type {
-	of := n.Dtype()
-	if of == tensor.Float64 {
-		of = tensor.Float32
-	}
-	if len(n.Shape()) == 0 {
-		return of
-	}
-	return G.TensorType{Dims: len(n.Shape()), Of: of}
-}
-
 // stored copies the leaf n, which is a weight or a constant, into the inference graph.
 func (c *inference) stored(n *G.Node) (*G.Node, error) {
 	if n.Value() == nil {
-		return nil, fmt.Errorf("the outputs depend on %s %v, which has no value: list it among the inputs",
-			cmp.Or(givenName(n), "an unnamed node"), n.Shape())
+		return nil, fmt.Errorf("the outputs depend on %s, which has no value: list it among the inputs", describeLeaf(n))
 	}
 	if n.Op() == nil {
 		return c.weight(cmp.Or(givenName(n), "weight"), typeFor(n), n.Shape(), n.Value())
@@ -204,14 +188,6 @@ func (c *inference) weight(name string, t hm.Type, shape tensor.Shape, v G.Value
 	}
 	c.weights = append(c.weights, w)
 	return w.node, nil
-}
-
-// leaf adds a node that holds data.
-func (c *inference) leaf(t hm.Type, shape tensor.Shape, data []float32) *G.Node {
-	n := G.NewUniqueNode(G.WithType(t), G.In(c.graph), G.WithShape(shape...), G.WithName("leaf "+strconv.Itoa(len(c.memory))))
-	c.memory[n] = data
-	G.WithValue(valueLike(n, data))(n)
-	return n
 }
 
 // batchNorm normalizes x with the running statistics of norm. It applies no scale or bias, because G.BatchNorm

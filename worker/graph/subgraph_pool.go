@@ -8,7 +8,7 @@ import (
 // pool applies the pooling node n to x in the way that gorgonia's kernels do, because the weights were trained on
 // their values. These kernels swap the padding before and after the image, and divide the sums of an average pool by
 // the image's width instead of the window's size.
-func (c *inference) pool(n, x *G.Node) (*G.Node, error) {
+func (c *float32Graph) pool(n, x *G.Node) (*G.Node, error) {
 	p := poolOf(stockNode{n})
 	p.before, p.after = p.after, p.before
 	build, scale := G.MaxPool2D, float32(1)

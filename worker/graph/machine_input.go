@@ -1,0 +1,97 @@
+package graph
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/gorun-ml/gorun/worker/internal/inside"
+	"github.com/gorun-ml/gorun/worker/program"
+	G "gorgonia.org/gorgonia"
+	"gorgonia.org/tensor"
+)
+
+var errUnbound = errors.New("has no value: bind one with G.Let before RunAll")
+
+// leafInput gives a Machine's program the value of an input, a weight, a constant or a random node.
+type leafInput struct {
+	node   *G.Node
+	value  program.Value
+	data   []float32
+	shared bool // data is the memory of the node's float32 tensor, which lasts until the node gets another tensor
+	random bool
+}
+
+func newLeafInput(n *G.Node) *leafInput {
+	l := &leafInput{node: n, random: typeOf(n) == "randomOp"}
+	l.data, _ = contiguousFloats(n.Value())
+	size := n.Shape().TotalSize()
+	if l.shared = len(l.data) == size; !l.shared {
+		l.data = make([]float32, size)
+	}
+	return l
+}
+
+// read updates the leaf's memory in step. An error is the end of a sentence about the node.
+func (l *leafInput) read(step program.Step) (err error) {
+	v := l.node.Value()
+	if l.random {
+		if v, err = l.node.Op().Do(); err != nil {
+			return fmt.Errorf("fails: %w", err)
+		}
+	}
+	if v == nil {
+		return errUnbound
+	}
+	narrow, wide := contiguousFloats(v)
+	if l.shared && (len(narrow) != len(l.data) || &narrow[0] != &l.data[0]) {
+		l.data, l.shared = make([]float32, len(l.data)), false
+		step.Bind(l.value, l.data)
+	}
+	switch {
+	case l.shared:
+	case len(narrow) == len(l.data):
+		copy(l.data, narrow)
+	case len(wide) == len(l.data):
+		inside.Narrow(l.data, wide)
+	default:
+		return l.convert(v)
+	}
+	return nil
+}
+
+// convert reads a value that is not a contiguous array of floats.
+func (l *leafInput) convert(v G.Value) error {
+	t, isDense := v.(*tensor.Dense)
+	_, isScalar := v.(G.Scalar)
+	switch {
+	case v.Shape().TotalSize() != len(l.data):
+		return fmt.Errorf("is bound to a value of shape %v", v.Shape())
+	case !isScalar && (!isDense || t.IsMasked() || !t.DataOrder().IsRowMajor()):
+		return errors.New("is bound to a sparse, masked or column-major tensor")
+	case isInteger(l.node):
+		data, err := asFloats(v)
+		copy(l.data, data)
+		return err
+	}
+	if isDense && t.RequiresIterator() {
+		v = t.Materialize()
+	}
+	if _, wide := contiguousFloats(v); len(wide) == len(l.data) {
+		inside.Narrow(l.data, wide)
+		return nil
+	}
+	return store(l.data, v)
+}
+
+// contiguousFloats is like inside.Floats, but returns nothing unless the memory is in row-major order.
+func contiguousFloats(v G.Value) ([]float32, []float64) {
+	if t, ok := v.(*tensor.Dense); ok && (t.RequiresIterator() || !t.DataOrder().IsRowMajor()) {
+		return nil, nil
+	}
+	return inside.Floats(v)
+}
+
+func describeLeaf(n *G.Node) string {
+	return fmt.Sprintf("%s %v", cmp.Or(givenName(n), "an unnamed node"), n.Shape())
+}

@@ -37,28 +37,15 @@ func (p *process) openDevice(st *State) error {
 		return incompatible(st.distribution(), "--device cuda")
 	case st.ShareState || st.partitioned():
 		return nil
-	case st.Model == nil || p.device.Kind == control.DeviceCPU || p.device.Kind == "":
+	case st.Model == nil:
 		return nil
 	case !portable && required:
 		return BadInput(fmt.Errorf("--device cuda: %T cannot run on a GPU: remove --device (or GORUN_DEVICE)", st.Model))
 	case !portable:
 		return nil
 	}
-	found := false
-	gpu, err := device.Open(p.driver, func(gpus int) (number int, err error) {
-		found = true
-		number, p.sharing, err = p.device.Choose(gpus)
-		return number, err
-	})
-	switch {
-	case err != nil && required && !device.Gone(err):
-		return BadInput(fmt.Errorf("--device cuda: %w", err))
-	case errors.Is(err, device.ErrNone) && !required:
-		if found { // the driver lists a GPU, but this rank cannot use it
-			p.job.Say(context.Background(), fmt.Sprintf("note: a rank on %s trains on the CPU: %v", p.self.Host, err)) // best effort
-		}
-		return nil
-	case err != nil:
+	gpu, err := p.openGPU()
+	if gpu == nil {
 		return err
 	}
 	gpu.Round(st.rounding())
@@ -67,6 +54,29 @@ func (p *process) openDevice(st *State) error {
 		return nil
 	}
 	return m.ComputeOn(gpu)
+}
+
+// openGPU opens the GPU that --device assigns to this rank. It returns nil if the rank computes on the CPU.
+func (p *process) openGPU() (*device.GPU, error) {
+	if p.device.Kind == control.DeviceCPU || p.device.Kind == "" {
+		return nil, nil
+	}
+	required, found := p.device.Kind == control.DeviceCUDA, false
+	gpu, err := device.Open(p.driver, func(gpus int) (number int, err error) {
+		found = true
+		number, p.sharing, err = p.device.Choose(gpus)
+		return number, err
+	})
+	switch {
+	case err != nil && required && !device.Gone(err):
+		return nil, BadInput(fmt.Errorf("--device cuda: %w", err))
+	case errors.Is(err, device.ErrNone) && !required:
+		if found { // the driver lists a GPU, but this rank cannot use it
+			p.job.Say(context.Background(), fmt.Sprintf("note: a rank on %s trains on the CPU: %v", p.self.Host, err)) // best effort
+		}
+		return nil, nil
+	}
+	return gpu, err
 }
 
 // needsCPU reports whether the model must stay on the CPU. This is the case if the model has sparse embedding

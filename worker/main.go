@@ -16,6 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/sys/awake"
 	"github.com/gorun-ml/gorun/internal/sys/startup"
+	"github.com/gorun-ml/gorun/worker/internal/rankgpu"
 )
 
 // wireVersion is the wire version, which must match on all ranks.
@@ -87,7 +88,8 @@ func run(f func(ctx context.Context) error, parseFlags func(program string) (hel
 	case help:
 		return p.help(ctx)
 	case err == nil:
-		err = f(context.WithValue(ctx, processKey{}, p))
+		gpu := rankgpu.Access{Required: p.device.Kind == control.DeviceCUDA, Open: p.openGPU}
+		err = f(context.WithValue(rankgpu.With(ctx, gpu), processKey{}, p))
 	}
 	if err == nil && p.phases.failure == nil && p.phases.replayed && p.phases.last == nil {
 		err = BadInput(fmt.Errorf("the job is in phase %d, but the program calls worker.Run only %d times: "+

@@ -11,6 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/internal/mesh"
+	"github.com/gorun-ml/gorun/worker/internal/rankgpu"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
@@ -189,7 +190,7 @@ func (f *preflight) checkMatrices() {
 // warnOfUnusedGPU warns, once per call of Run, if --device cuda was given to a program that computes its steps in Go
 // without a Model. A Foreign state that is not Replicated belongs to a framework that uses the GPU itself.
 func (f *preflight) warnOfUnusedGPU() {
-	onCPU := f.st.Model == nil && (f.st.Foreign == nil || implements[Replicated](f.st.Foreign))
+	onCPU := f.st.Model == nil && (f.st.Foreign == nil || implements[Replicated](f.st.Foreign) && !implements[rankgpu.User](f.st.Foreign))
 	if onCPU && f.p.device.Kind == control.DeviceCUDA && !f.st.inherited {
 		f.log("warning: --device cuda has no effect, because this program computes its own steps on the CPU: " +
 			"only a worker.State with a Model runs on a GPU")

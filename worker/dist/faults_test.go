@@ -170,19 +170,21 @@ func libraryWithTwoSolvers(job *Job, fault func(), _ func([]float64)) []float64 
 
 var faultyPrograms = map[string]faultyProgram{
 	"habits": habits, "uneven shards": unevenShards, "two periods": twoPeriods, "library": libraryFit, "two solvers": libraryWithTwoSolvers,
+	"compiled": compiled,
 }
 
 // runWithFaults runs a program on 3 ranks, and resumes it if it is stopped. inject is called at each fault point of
 // the first run. The result is the program's, followed by what it has saved last.
-func runWithFaults(t *testing.T, program faultyProgram, dir string, inject func(c *cluster, job *Job, process int)) []float64 {
+func runWithFaults(t *testing.T, name, dir string, inject func(c *cluster, job *Job, process int)) []float64 {
 	t.Helper()
 	var saved atomic.Pointer[[]float64]
 	saved.Store(new([]float64))
 	for resumed := false; ; resumed = true {
 		c := ranks(3, nil)
+		c.OwnHosts = name == "compiled" // all-reduces through shared memory do not overlap
 		c.Saves = control.Checkpointing{Dir: dir, Resume: dir != ""}
 		c.program = func(job *Job, process int) []float64 {
-			return program(job, func() {
+			return faultyPrograms[name](job, func() {
 				if !resumed {
 					inject(c, job, process)
 				}
@@ -215,9 +217,9 @@ func die(c *cluster, process int) {
 
 func TestFaultAtEveryCall(t *testing.T) {
 	stop := func(c *cluster, _ int) { c.Stop() }
-	for name, program := range faultyPrograms {
+	for name := range faultyPrograms {
 		var calls int64
-		want := runWithFaults(t, program, "", func(_ *cluster, job *Job, _ int) {
+		want := runWithFaults(t, name, "", func(_ *cluster, job *Job, _ int) {
 			if job.Rank() == 0 {
 				calls++
 			}
@@ -238,7 +240,7 @@ func TestFaultAtEveryCall(t *testing.T) {
 						dir = t.TempDir()
 					}
 					var n atomic.Int64
-					checkClose(t, runWithFaults(t, program, dir, func(c *cluster, job *Job, process int) {
+					checkClose(t, runWithFaults(t, name, dir, func(c *cluster, job *Job, process int) {
 						if job.Rank() == fault.rank && n.Add(1) == at+1 {
 							fault.do(c, process)
 						}
@@ -251,8 +253,8 @@ func TestFaultAtEveryCall(t *testing.T) {
 
 // Ranks are killed by others, so they are lost inside collectives, recoveries and replays too.
 func TestRandomKills(t *testing.T) {
-	for name, program := range faultyPrograms {
-		want := runWithFaults(t, program, "", func(*cluster, *Job, int) {})
+	for name := range faultyPrograms {
+		want := runWithFaults(t, name, "", func(*cluster, *Job, int) {})
 		for seed := range uint64(10) {
 			t.Run(fmt.Sprint(name, "/", seed), func(t *testing.T) {
 				if seed > 1 {
@@ -262,7 +264,7 @@ func TestRandomKills(t *testing.T) {
 				var killers sync.WaitGroup
 				defer killers.Wait()
 				random, kills := rand.New(rand.NewPCG(seed, 0)), 0
-				checkClose(t, runWithFaults(t, program, "", func(c *cluster, _ *Job, _ int) {
+				checkClose(t, runWithFaults(t, name, "", func(c *cluster, _ *Job, _ int) {
 					mu.Lock()
 					defer mu.Unlock()
 					if kills == 8 || random.IntN(15) > 0 {

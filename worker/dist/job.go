@@ -1,8 +1,9 @@
-// Package dist adds fault-tolerant data parallel training to a gorgonia program that keeps its own graph, VM,
+// Package dist adds fault-tolerant data parallel training to a gorgonia program that keeps its own graph,
 // solver and training loop:
 //
 //	job := dist.Init()
 //	defer job.Close()
+//	vm := job.Machine(g, G.BindDualValues(learnables...))
 //	solver := job.Solver(G.NewAdamSolver(), learnables)
 //	for batch := range job.Batches(samples, 100, epochs) {
 //		G.Let(x, images(batch))
@@ -14,7 +15,7 @@
 //	}
 //
 // Start the program with gorun -np N. Without gorun it runs as a single rank, and computes the same results as the
-// original program. See docs/guides/porting.md for a guide.
+// original program, up to rounding. See docs/guides/porting.md for a guide.
 //
 // A step is one pass through the loop's body on every rank, each with a different batch. After each step the
 // job takes a snapshot of the weights and the solvers' state. When a rank is lost, the others wait
@@ -34,6 +35,8 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control/currentjob"
 	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/internal/blas"
+	"github.com/gorun-ml/gorun/worker/internal/rankgpu"
 )
 
 const useTheSolver = "call Step on the solver that job.Solver returns"
@@ -50,6 +53,8 @@ type Job struct {
 	link     *link
 	state    state    // the program's live memory
 	snapshot snapshot // the state after the last completed step
+	overlap  overlap
+	gpu      jobGPU
 
 	joined            bool
 	rank, size        int
@@ -78,7 +83,10 @@ type Job struct {
 
 // Init returns the job that this process was started for. The process joins the other ranks in the first
 // call that needs them, such as Batches or Rank, so it can load its data before that.
+//
+// Init makes gorgonia use gorun's matrix multiplications, unless the program has chosen a BLAS with G.Use.
 func Init() *Job {
+	blas.Install()
 	j := start(worker.Background, os.Exit)
 	currentjob.Register(j.exportStatus)
 	return j
@@ -88,7 +96,15 @@ func Init() *Job {
 func start(background func(func(context.Context) error) int, exit func(status int)) *Job {
 	j := &Job{scalars: scalars{}, checks: map[dataset]check{}}
 	j.snapshot.live, j.snapshot.roster.rank = &j.state, noRank
-	j.link = newLink(&j.snapshot, background, exit)
+	j.gpu.known = make(chan struct{})
+	j.link = newLink(&j.snapshot, func(run func(context.Context) error) int {
+		return background(func(ctx context.Context) error {
+			j.gpu.access = rankgpu.From(ctx)
+			close(j.gpu.known)
+			return run(ctx)
+		})
+	}, exit)
+	j.overlap.link, j.overlap.minBytes = j.link, minBucketBytes
 	return j
 }
 
@@ -99,6 +115,7 @@ func (j *Job) Close() {
 		return
 	}
 	defer func() { j.closed = true }()
+	defer j.overlap.stop()
 	if value := recover(); value != nil {
 		j.link.abort(fmt.Errorf("panic: %v", value))
 		panic(value)

@@ -3,6 +3,7 @@ package dist
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/gorun-ml/gorun/worker"
 )
@@ -76,6 +77,11 @@ func (j *Job) attach(s session) {
 // snapshot.
 func (j *Job) exchange(own signal, f func(session, signals) error) (r result, attached bool) {
 	sn := &j.snapshot
+	if j.overlap.sending {
+		began := time.Now()
+		j.overlap.finish()
+		j.loop.pass.outcome.Comm += time.Since(began)
+	}
 	j.link.retry(func(s session) error {
 		if sn.attached && j.cursor == len(sn.journal.Results) {
 			all, err := j.meet(s, own)

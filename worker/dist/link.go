@@ -3,6 +3,7 @@ package dist
 import (
 	"context"
 	"runtime"
+	"slices"
 	"sync/atomic"
 
 	"github.com/gorun-ml/gorun/collective"
@@ -38,6 +39,7 @@ type session struct {
 	ctx      context.Context
 	comm     *collective.Comm // in the order of the program's ranks
 	operands *operands
+	overlaps bool // all-reduces wait for a network; through shared memory, they need the cores that compute
 }
 
 // operands is the memory for a step's small all-reduces. Local variables would escape to the heap.
@@ -85,7 +87,7 @@ func (l *link) run(ctx context.Context, snap *snapshot) error {
 			return err
 		}
 		l.generation.Store(s.Generation())
-		current := session{s, ctx, comm, new(operands)}
+		current := session{s, ctx, comm, new(operands), comm.Size() > 1 && !slices.Contains(comm.Algorithms(), "shared")}
 		if last == nil {
 			if last, err = l.lend(current); err != nil {
 				return err

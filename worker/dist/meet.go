@@ -59,7 +59,7 @@ type signal struct {
 }
 
 // flags holds conditions that all ranks must act on if they apply to any rank.
-type flags [6]bool
+type flags [8]bool
 
 const (
 	flagLeaves    = iota // the rank leaves the loop or closes the job
@@ -68,6 +68,8 @@ const (
 	flagTrial            // the rank's data is due for a comparison
 	flagUnguarded        // rank 0 has replayed its work without asking Job.Replaying
 	flagWeights          // the rank has computed its gradients with other weights than the job's
+	flagMachine          // a compiled machine has computed the gradients
+	flagUnsent           // the gradients are not those that the rank has sent during the backward pass
 )
 
 // signals is the result of combining all ranks' signals.

@@ -24,6 +24,7 @@ type Solver struct {
 	order   []string // the weights' names, in the order of the solver's moments; nil before the first step
 	listed  solverTensors
 	scratch stepScratch
+	layout  *bucketLayout // of the last call, if its all-reduce could overlap
 }
 
 // stepScratch holds the slices that each call of Solver.Step reuses.
@@ -127,6 +128,7 @@ func (s *Solver) Step(model []G.ValueGrad) error {
 		j.link.read(func(session) { j.snapshot.redoUpdates(params) })
 		clearGradients(params)
 	}
+	recycleMachines(params)
 	return nil
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/graph"
 	"github.com/gorun-ml/gorun/worker/internal/inside"
 	G "gorgonia.org/gorgonia"
 )
@@ -24,6 +25,8 @@ type state struct {
 	byName    []*variable // the order of snapshots, because a program may take its weights from a map
 	names     map[string]bool
 	solvers   []*Solver
+
+	gradientsReady int // counts the gradients that machines have completed
 
 	operators map[G.Op]bool // stateful operators found in the variables' graphs
 	averaged  []*variable   // running statistics, which each rank updates from its own batch
@@ -40,6 +43,9 @@ type variable struct {
 	node     *G.Node
 	graph    *G.ExprGraph
 	nodeName string
+
+	machine *graph.Machine // has computed a gradient since the last update, or nil
+	readyAt int            // the value of state.gradientsReady at that time
 }
 
 // Keep adds variables to the job's state. The state is broadcast from rank 0, sent to replacement ranks, and saved

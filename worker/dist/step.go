@@ -67,6 +67,8 @@ func (l *loop) average(solver *Solver, params []parameter) bool {
 	own := signal{call: call{Kind: callSolver + callKind(solver.number)}}
 	own.notFinite = 1 + slices.IndexFunc(grads, func(grad kernels.Vector) bool { return !finite(grad) })
 	own.flags[flagWeights] = p.stale
+	own.flags[flagMachine] = slices.ContainsFunc(params, func(p parameter) bool { return p.machine != nil })
+	own.flags[flagUnsent] = p.padding || !j.overlap.hasSent(params)
 	if !p.stepped {
 		own.hash = l.hashBatch(params)
 	}
@@ -89,7 +91,7 @@ func (l *loop) average(solver *Solver, params []parameter) bool {
 			share = 1 / float64(s.Size())
 		}
 		if r.NotFinite == nil {
-			r.Data, err = l.sum(s, grads, share)
+			r.Data, err = l.sumGradients(s, all, solver, params, share)
 		}
 		if err == nil {
 			j.record(r)
@@ -207,6 +209,9 @@ func (l *loop) commit(s session, all signals, next progress, statistics []byte) 
 	}
 	if !resized { // otherwise the snapshot differs from the program's memory
 		j.attach(s)
+	}
+	if !resized && !next.loopEnded() && l.trialIn == 0 {
+		j.overlap.start(s)
 	}
 	return nil
 }

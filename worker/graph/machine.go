@@ -57,7 +57,7 @@ func NewMachine(g *G.ExprGraph, config MachineConfig, options ...G.VMOpt) *Machi
 	if err == nil {
 		err = m.selectPass()
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, errLoad) { // RunAll returns the device's error
 		m.useTape(err)
 	}
 	return m
@@ -104,7 +104,7 @@ func (m *Machine) RunAll() error {
 		return nil
 	}
 	if m.graph != nil {
-		if err := m.prepare(); errors.Is(err, errUnbound) {
+		if err := m.prepare(); errors.Is(err, errUnbound) || errors.Is(err, errLoad) {
 			return err
 		} else if err != nil {
 			m.useTape(err)

@@ -88,7 +88,7 @@ func (t *trial) onMachine(dt tensor.Dtype) (err error) {
 		return err
 	}
 	if got := elementsOf(result.Value()); differs("result", got, t.result.data) != nil {
-		result, _ = t.graphWithGrad(dt, false)
+		result, _ = t.graphWithGrad(G.Float64, false) // gorgonia's float32 softmax overflows
 		noError(G.NewTapeMachine(result.Graph(), G.TraceExec()).RunAll())
 		for i, want := range elementsOf(result.Value()) {
 			if a, b := float64(got[i]), float64(want); !approx.Close(a, b, 1e-5) && !(math.IsNaN(a) && math.IsNaN(b)) {

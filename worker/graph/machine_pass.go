@@ -1,6 +1,7 @@
 package graph
 
 import (
+	"errors"
 	"fmt"
 	"math"
 
@@ -32,15 +33,19 @@ type machinePass struct {
 	recycle bool // the next run may overwrite the tensors of the last
 }
 
-// load loads the program on the configured device, or on the CPU if that device rejects it.
+var errLoad = errors.New("can't load the compiled graph")
+
+// load loads the program on the configured device, or on the CPU if that device lacks an operator.
 func (p *machinePass) load(config MachineConfig) (err error) {
 	p.device = config.Device
-	if p.step, err = p.device.Load(p.program); err != nil {
+	p.step, err = p.device.Load(p.program)
+	if _, lacks := errors.AsType[*program.UnsupportedError](err); lacks {
 		config.Notify(fmt.Sprintf("the graph runs on the CPU instead of the GPU: %v", err))
 		p.device = program.CPU{}
-		if p.step, err = p.device.Load(p.program); err != nil {
-			return err
-		}
+		p.step, err = p.device.Load(p.program)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", errLoad, err)
 	}
 	for v, data := range p.memory {
 		p.step.Bind(v, data)

@@ -3,14 +3,15 @@ package graph
 import (
 	"errors"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/internal/inside"
+	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/program"
 	G "gorgonia.org/gorgonia"
 	"gorgonia.org/tensor"
@@ -170,18 +171,6 @@ var tapePrograms = map[string]func(p *tapeProgram){
 		vm := p.newVM(p.g)
 		p.train(vm, func() { p.run(vm) })
 	},
-	"values kept across runs": func(p *tapeProgram) {
-		out := p.layer(p.input(4, 3), 2)
-		cost := p.fit(out)
-		vm := p.machine()
-		var kept []G.Value
-		p.train(vm, func() { kept = append(kept, cost.Value()) })
-		for range 3 {
-			p.run(vm)
-			kept = append(kept, out.Value())
-		}
-		p.see(kept...)
-	},
 	"value transposed by the program": func(p *tapeProgram) {
 		out := p.layer(p.input(3, 3), 3)
 		p.fit(out)
@@ -264,7 +253,7 @@ func checkLikeTape(t *testing.T, dt tensor.Dtype, on program.Device, main func(*
 	main(want)
 	main(got)
 	for i, w := range want.seen {
-		if !slices.EqualFunc(got.seen[i], w, func(a, b float32) bool { return math.Abs(float64(a-b)) <= 1e-5*float64(largest(w)) }) {
+		if !slices.EqualFunc(got.seen[i], w, func(a, b float32) bool { return approx.Equal(float64(a), float64(b), 1e-5*float64(largest(w))) }) {
 			t.Errorf("value %d in %v = %v, want %v", i, dt, got.seen[i], w)
 		}
 	}
@@ -318,6 +307,27 @@ func TestMachineFallsBackToTape(t *testing.T) {
 				t.Errorf("notices: %q", notices)
 			}
 		})
+	}
+}
+
+// A program may keep scalars for as long as it likes, and tensors unless their run was recycled.
+func TestMachineLeavesEarlierValues(t *testing.T) {
+	p := newTapeProgram(t, G.Float32, program.CPU{})
+	out := p.layer(p.input(4, 3), 2)
+	cost := p.fit(out)
+	vm := p.machine()
+	var kept []G.Value
+	var want [][]float32
+	keep := func(n *G.Node) { kept, want = append(kept, n.Value()), append(want, elementsOf(n.Value())) }
+	p.train(vm, func() { keep(cost) })
+	for range 3 {
+		p.run(vm)
+		keep(out)
+	}
+	for i, v := range kept {
+		if got := elementsOf(v); !slices.Equal(got, want[i]) {
+			t.Errorf("value %d has changed from %v to %v", i, want[i], got)
+		}
 	}
 }
 
@@ -400,6 +410,24 @@ func TestMachineNamesUnboundInput(t *testing.T) {
 	p.layer(p.input(4, 3), 2)
 	if err := p.machine().RunAll(); err == nil || !strings.Contains(err.Error(), "x0 (4, 3) has no value") {
 		t.Errorf("got %v", err)
+	}
+}
+
+// rejectingDevice fails to load any program.
+type rejectingDevice struct{ err error }
+
+func (d rejectingDevice) Load(*program.Program) (program.Step, error) { return nil, d.err }
+
+func TestMachineOnRejectingDevice(t *testing.T) {
+	notices := checkLikeTape(t, G.Float32, rejectingDevice{&program.UnsupportedError{Op: op.ReLU{}}}, tapePrograms["accumulation"])
+	if len(notices) != 1 || !strings.Contains(notices[0], "no kernel for op.ReLU") {
+		t.Errorf("notices: %q", notices)
+	}
+	full := errors.New("out of memory")
+	p := newTapeProgram(t, G.Float32, rejectingDevice{full})
+	p.layer(p.weight(4, 3), 2)
+	if err := p.machine().RunAll(); !errors.Is(err, full) {
+		t.Errorf("got %v, want %v", err, full)
 	}
 }
 

@@ -20,6 +20,8 @@ import (
 
 // A Job is an in-process elastic job. Its methods may be called from its ranks and from the Heard callback.
 type Job struct {
+	OwnHosts bool // each process has its own host, so that none share memory
+
 	Ranks int
 	// Main is the program of each rank. It must pass ctx to worker.Run.
 	Main   func(ctx context.Context) error
@@ -145,6 +147,9 @@ func (j *Job) filled(members []rendezvous.Member, n int) []rendezvous.Member {
 		id := fmt.Sprint("rank-", len(j.all))
 		ctx, end := context.WithCancelCause(context.Background())
 		r := &rank{job: j, self: rendezvous.Member{ID: id, Host: "h", Addr: id, Slot: len(j.all)}, fabric: j.network.Fabric(id), end: end}
+		if j.OwnHosts {
+			r.self.Host = id
+		}
 		r.commands = make(chan control.Command)
 		j.all[id], members = r, append(members, r.self)
 		j.running.Go(func() {

@@ -215,6 +215,14 @@ func (p *process) useCores(ranks int) {
 	}
 }
 
+// reserveProcForNetwork raises GOMAXPROCS above the number of compute threads, so that a program's own loop can
+// all-reduce while all of them are busy. Session.limitProcs does the same for Train.
+func (p *process) reserveProcForNetwork() {
+	if p.share {
+		runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), parallel.Threads()+1))
+	}
+}
+
 // procs returns the GOMAXPROCS value for one of the given number of ranks that share a host's cores. The minimum is
 // 2, because with one thread, incoming network messages would not be read while the model computes.
 func (p *process) procs(ranks int) int {

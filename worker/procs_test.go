@@ -103,3 +103,13 @@ func TestThreadsFromEnvironment(t *testing.T) {
 		}
 	}
 }
+
+func TestOwnLoopHasProcForNetwork(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	defer parallel.SetThreads(parallel.Threads())
+	p := &process{cores: 8, share: true, threads: threadLimits{cores: 8}}
+	p.useCores(2)
+	if p.reserveProcForNetwork(); runtime.GOMAXPROCS(0) != 5 {
+		t.Errorf("GOMAXPROCS = %d for %d threads, want 5", runtime.GOMAXPROCS(0), parallel.Threads())
+	}
+}

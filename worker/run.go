@@ -155,6 +155,9 @@ func (p *process) join(ctx context.Context, st *State, train func(context.Contex
 			continue
 		}
 		p.useCores(onHost(gen.Members, p.self.Host))
+		if implements[Replicated](st.Foreign) && len(gen.Members) > 1 {
+			p.reserveProcForNetwork()
+		}
 		p.member = gen.ID
 		last := gen
 		if gen, err = p.generation(ctx, last, rank, st, train); err != nil {

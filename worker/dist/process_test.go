@@ -28,6 +28,10 @@ func TestMain(m *testing.M) {
 	launcher := os.Getppid()
 	job := Init()
 	defer job.Close()
+	if strings.HasPrefix(fault, "compiled") {
+		trainCompiled(job, fault == "compiled, kill")
+		return
+	}
 	weights := usual(job, G.Float64, adam(), func(_ *regression, b Batch) {
 		if b.Step != 5 || b.Discarded {
 			return
@@ -49,9 +53,22 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// TestProcesses runs Init's own path, with gorun and real processes.
-func TestProcesses(t *testing.T) {
-	testsize.Long(t)
+// trainCompiled runs the program compiled. A kill comes between RunAll and Step.
+func trainCompiled(job *Job, kill bool) {
+	calls := 0
+	weights := compiled(job, func() {
+		if calls++; kill && calls == 18 && job.Rank() == 1 && os.Mkdir("killed-compiled", 0o700) == nil {
+			_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
+		}
+	}, nil)
+	if job.Rank() == 0 {
+		fmt.Println("weights", weights)
+	}
+}
+
+// buildRunner builds gorun. The returned function starts the program with gorun's flags, or alone if there are none,
+// and returns the weights that it prints.
+func buildRunner(t *testing.T) func(fault, flags string, status int, want string) (weights string) {
 	dir := t.TempDir()
 	gorun := filepath.Join(dir, "gorun")
 	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags", "-s -w", "-o", gorun, "../../launcher/gorun")
@@ -63,8 +80,7 @@ func TestProcesses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// run starts the program with gorun's flags, or alone if there are none, and returns the weights that it prints.
-	run := func(fault, flags string, status int, want string) (weights string) {
+	return func(fault, flags string, status int, want string) (weights string) {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), self)
 		if flags != "" {
@@ -80,6 +96,14 @@ func TestProcesses(t *testing.T) {
 		}
 		return regexp.MustCompile(`weights \[.*`).FindString(string(out))
 	}
+}
+
+// TestProcesses runs Init's own path, with gorun and real processes.
+func TestProcesses(t *testing.T) {
+	testsize.Long(t)
+	run := buildRunner(t)
+	run("compiled, kill", "-np 3 --transport tcp", 0, run("compiled", "-np 3 --transport tcp", 0, "weights ["))
+	run("", "-np 2 --device cuda", 0, "--device cuda has no effect")
 
 	run("", "", 0, fmt.Sprint("weights ", ranks(1, usualAdam).must(t)))
 	want := run("", "-np 3", 0, "weights [")

@@ -1,0 +1,28 @@
+//go:build gpu
+
+package dist
+
+import (
+	"encoding/json"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/gorun-ml/gorun/kernels/cuda/cudatest"
+)
+
+func TestMachineOnGPU(t *testing.T) {
+	library, _ := cudatest.Library(t, os.Getenv)
+	t.Setenv("GORUN_CUDA_DRIVER", library)
+	run := buildRunner(t)
+	parse := func(line string) (weights []float64) {
+		if err := json.Unmarshal([]byte(strings.ReplaceAll(strings.TrimPrefix(line, "weights "), " ", ",")), &weights); err != nil {
+			t.Fatal(err)
+		}
+		return weights
+	}
+	onGPU := run("compiled", "-np 3 --transport tcp --device cuda", 0, "the graph runs on GPU 0")
+	checkClose(t, parse(onGPU), parse(run("compiled", "-np 3", 0, "weights [")), 1e-4)
+	run("compiled, kill", "-np 3 --transport tcp --device cuda", 0, onGPU)
+	run("compiled", "-np 1 --device cuda:99", 64, "there is no GPU 99")
+}

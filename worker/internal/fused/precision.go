@@ -26,6 +26,18 @@ func narrowRange(c conversion, _ *parallel.Thread, first, end int) {
 	}
 }
 
+// Widen converts from to float64 and stores it in to, which must be at least as long.
+func Widen(to []float64, from []float32) {
+	parallel.For(len(from), parallel.Elements(len(from)), conversion{from, to[:len(from):len(to)]}, widenRange)
+}
+
+func widenRange(c conversion, _ *parallel.Thread, first, end int) {
+	for lo := first; lo < end; lo += maxPerCall {
+		hi := min(lo+maxPerCall, end)
+		kernels.Convert(kernels.Of(c.wide[lo:hi]), kernels.Of(c.narrow[lo:hi]))
+	}
+}
+
 // AddWidened adds from to the elements of to, which must be at least as long.
 func AddWidened(to []float64, from []float32) {
 	parallel.For(len(from), parallel.Elements(2*len(from)), conversion{from, to[:len(from):len(to)]}, addWidenedRange)

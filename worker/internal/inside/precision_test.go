@@ -15,14 +15,18 @@ func TestConversionsMatchGo(t *testing.T) {
 			for i := range wide {
 				wide[i] = math.Ldexp(r.NormFloat64(), r.IntN(300)-160)
 			}
-			sum := slices.Clone(wide)
+			sum, widened := slices.Clone(wide), slices.Clone(wide)
 			convert := func() {
 				Narrow(narrow, wide)
+				Widen(widened, narrow)
 				AddWidened(sum, narrow)
 				Finite64(wide)
 			}
 			convert()
 			for i, x := range wide {
+				if want := float64(narrow[i]); math.Float64bits(widened[i]) != math.Float64bits(want) {
+					t.Fatalf("element %d of %d: widened %v, want %v", i, n, widened[i], want)
+				}
 				if want := float32(x); narrow[i] != want || sum[i] != x+float64(want) {
 					t.Fatalf("element %d of %d: narrowed %v and sum %v, want %v and %v", i, n, narrow[i], sum[i], want, x+float64(want))
 				}
@@ -57,6 +61,7 @@ func BenchmarkPrecision(b *testing.B) {
 	wide, narrow := slices.Repeat([]float64{1}, 266_200), slices.Repeat([]float32{1}, 266_200)
 	for name, pass := range map[string]func(){
 		"Narrow":     func() { Narrow(narrow, wide) },
+		"Widen":      func() { Widen(wide, narrow) },
 		"AddWidened": func() { AddWidened(wide, narrow) },
 		"Finite64":   func() { Finite64(wide) },
 	} {

@@ -41,7 +41,7 @@ var architecture = rules{
 		"gorgonia.org/cu": {"worker/cukernel", "examples/cuda-kernel"},
 
 		// serving/export tests graphs that are written with gorgonia.
-		"gorgonia.org":                    {"worker/{graph,dist,cukernel}", "worker/internal/{blas,inside}", "examples/...", "serving/export"},
+		"gorgonia.org":                    {"worker/{graph,dist,cukernel}", "worker/internal/{blas,inside}", "benchmarks/porting", "examples/...", "serving/export"},
 		"github.com/nats-io":              {"internal/control", "launcher", "launcher/internal/broker"},
 		"github.com/hashicorp/memberlist": {"launcher/membership"},
 		"github.com/hashicorp/raft":       {"launcher/internal/replica"},

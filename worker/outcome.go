@@ -141,16 +141,16 @@ func (s *Session) exchangeOutcome(o Outcome, meet func() error) (all protocol.Ve
 	if s.ctx.Err() != nil { // a single rank has no collective that would fail
 		return all, sums, context.Cause(s.ctx)
 	}
-	all, sums = s.vote(), s.totals(o)
+	s.endVotes, s.endTotals = s.vote(), s.totals(o)
 	s.Waiting(true)
 	defer s.Waiting(false)
 	if err = meet(); err == nil {
-		err = s.comm.AllReduce(kernels.Of(all[:]), kernels.Max)
+		err = s.comm.AllReduce(kernels.Of(s.endVotes[:]), kernels.Max)
 	}
 	if err == nil {
-		err = s.comm.AllReduce(kernels.Of(sums[:]), kernels.Sum)
+		err = s.comm.AllReduce(kernels.Of(s.endTotals[:]), kernels.Sum)
 	}
-	return all, sums, err
+	return s.endVotes, s.endTotals, err
 }
 
 // report returns the step's report, given its totals over all ranks.

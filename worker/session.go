@@ -57,6 +57,9 @@ type Session struct {
 	snapshot   snapshotReplica
 	asked      []string // names that Kept was called with
 	applying   bool     // within the apply of Sum
+	// The operands of EndStep's all-reduces. Local variables would escape to the heap.
+	endVotes  protocol.Vector
+	endTotals totals
 
 	// Results.
 	summary []string

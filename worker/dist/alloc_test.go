@@ -15,7 +15,6 @@ func TestSteadyStepAllocations(t *testing.T) {
 		t.Skip("sync.Pool drops items under the race detector")
 	}
 	const warm, measured = 20, 400
-	const inEndStep = 2 // the operands of worker.Session.EndStep's all-reduces
 	for _, n := range []int{1, 2} {
 		t.Run(fmt.Sprint(n, " ranks"), func(t *testing.T) {
 			var before, after runtime.MemStats
@@ -40,8 +39,8 @@ func TestSteadyStepAllocations(t *testing.T) {
 				return nil
 			}).must(t)
 			// Round down like testing.AllocsPerRun, so that occasional allocations are not counted.
-			if got := int(after.Mallocs-before.Mallocs) / measured; got > n*inEndStep {
-				t.Errorf("a step allocates %d times, want at most %d", got, n*inEndStep)
+			if got := int(after.Mallocs-before.Mallocs) / measured; got > 0 {
+				t.Errorf("a step allocates %d times", got)
 			}
 		})
 	}

@@ -143,3 +143,23 @@ func TestBucketLayout(t *testing.T) {
 		t.Error("a parameter that is listed twice has a layout")
 	}
 }
+
+func TestStepRecyclesMachine(t *testing.T) {
+	ranks(1, func(job *Job, _ int) []float64 {
+		var hidden *G.Node
+		m := newRegression(G.Float32, batch, 1, func(_ *regression, h *G.Node) *G.Node {
+			hidden = h
+			return h
+		}).compile(job)
+		solver, tensors := job.Solver(adam(), m.learnables), map[G.Value]bool{}
+		for _, b := range job.Batches(samples, batch, 1) {
+			m.backward(b.Start, sample)
+			tensors[hidden.Value()] = true
+			m.step(solver)
+		}
+		if len(tensors) != 1 {
+			t.Errorf("the steps have used %d tensors for one node, want 1", len(tensors))
+		}
+		return nil
+	}).must(t)
+}

@@ -5,7 +5,6 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/internal/inside"
 	G "gorgonia.org/gorgonia"
 )
@@ -32,9 +31,9 @@ func (st *state) adoptOperators() {
 			source := new(rand.PCG)
 			if norm, ok := op.(*G.BatchNormOp); ok {
 				mean, variance := norm.Stats()
-				st.averaged = append(st.averaged,
-					st.add("batchnorm.running_mean", mean.Shape(), vector(mean)),
-					st.add("batchnorm.running_var", variance.Shape(), vector(variance)))
+				st.statistics = append(st.statistics,
+					st.add("batchnorm.running_mean", mean.Shape(), vector(mean)).Data,
+					st.add("batchnorm.running_var", variance.Shape(), vector(variance)).Data)
 			} else if inside.DrawDropout(op, rand.New(source).Float64) {
 				st.dropouts = append(st.dropouts, source)
 			} else {
@@ -53,12 +52,4 @@ func (st *state) seed(key uint64) {
 	for i, source := range st.dropouts {
 		source.Seed(key, mix(uint64(i)+1))
 	}
-}
-
-// statistics returns the memory of the batch norms' running statistics.
-func (st *state) statistics() (vectors []kernels.Vector) {
-	for _, v := range st.averaged {
-		vectors = append(vectors, v.Data)
-	}
-	return vectors
 }

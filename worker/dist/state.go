@@ -28,9 +28,9 @@ type state struct {
 
 	gradientsReady int // counts the gradients that machines have completed
 
-	operators map[G.Op]bool // stateful operators found in the variables' graphs
-	averaged  []*variable   // running statistics, which each rank updates from its own batch
-	dropouts  []*rand.PCG
+	operators  map[G.Op]bool    // stateful operators found in the variables' graphs
+	statistics []kernels.Vector // the batch norms' running statistics, which each rank updates from its own batch
+	dropouts   []*rand.PCG
 
 	generators generators // for Batch.Rand
 }

@@ -129,7 +129,7 @@ func (l *loop) endPass(left bool) {
 	p.outcome.Snapshot = p.stepped || next.loopEnded() || len(j.state.solvers) == 0
 	own.flags[flagGradients] = p.outcome.Snapshot && l.copiesState(next) && l.kind != implicit && j.state.hasGradients()
 	own.flags[flagTrial] = p.stepped && !left && l.trialDue()
-	statistics := j.state.statistics()
+	statistics := j.state.statistics
 	r, attached := j.exchange(own, func(s session, all signals) error {
 		if j.snapshot.journal.Resized && !left { // a batch is missing
 			j.snapshot.rewind()
@@ -181,7 +181,7 @@ func (l *loop) commit(s session, all signals, next progress, statistics []byte) 
 	if next.loopEnded() && !l.unread {
 		extra = append(extra, l.undoRecords()...)
 	}
-	unpack(j.state.statistics(), statistics)
+	unpack(j.state.statistics, statistics)
 	if next.Last = nil; l.kind != implicit {
 		next.Last = l.recordPass()
 	}

@@ -1,6 +1,8 @@
 package dist
 
 import (
+	"math/rand/v2"
+
 	"github.com/gorun-ml/gorun/worker/device"
 	"github.com/gorun-ml/gorun/worker/graph"
 	"github.com/gorun-ml/gorun/worker/internal/rankgpu"
@@ -26,7 +28,7 @@ func (j *Job) newMachine(g *G.ExprGraph, config graph.MachineConfig, options []G
 	if gpu := j.openGPU(); gpu != nil {
 		config.Device = gpu
 	}
-	config.Notify = j.notify
+	config.Rand, config.Notify = rand.New(&j.state.noise), j.notify
 	config.Ready = func(learnable *G.Node) { j.gradientReady(m, learnable) }
 	m = graph.NewMachine(g, config, options...)
 	if gpu, ok := m.Device().(*device.GPU); ok {

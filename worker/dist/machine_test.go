@@ -22,7 +22,8 @@ func (m *regression) scaleGradient(factor float64) {
 	kernels.Scale(vector(grad), factor)
 }
 
-// compiled overlaps its all-reduce, except where one rank changes a gradient or is idle. It has dropout and a batch norm.
+// compiled overlaps its all-reduce, except where one rank changes a gradient or is idle. It has a batch norm, a random
+// node and dropout.
 func compiled(job *Job, fault func(), _ func([]float64)) []float64 {
 	var norm *G.BatchNormOp
 	m := newRegression(G.Float64, batch, 1, func(m *regression, h *G.Node) *G.Node {
@@ -30,7 +31,7 @@ func compiled(job *Job, fault func(), _ func([]float64)) []float64 {
 		m.learnables = append(m.learnables, scale)
 		var err error
 		h, _, _, norm, err = G.BatchNorm(h, scale, scale, 0.1, 1e-5)
-		return G.Must(G.Dropout(G.Must(h, err), 0.25))
+		return G.Must(G.Dropout(G.Must(G.Add(G.Must(h, err), G.GaussianRandomNode(m.g, m.dt, 0, 0.1, batch, 4))), 0.25))
 	}).compile(job)
 	solver := job.Solver(adam(), m.learnables)
 	for _, b := range job.Batches(23*batch, batch, 1) {

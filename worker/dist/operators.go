@@ -1,6 +1,7 @@
 package dist
 
 import (
+	"math"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -47,8 +48,9 @@ func (st *state) adoptOperators() {
 	}
 }
 
-// seed makes the dropout masks of the next pass depend on key only.
+// seed makes the dropout masks and the compiled random nodes of the next pass depend on key only.
 func (st *state) seed(key uint64) {
+	st.noise.Seed(key, mix(math.MaxUint64))
 	for i, source := range st.dropouts {
 		source.Seed(key, mix(uint64(i)+1))
 	}

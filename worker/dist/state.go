@@ -31,6 +31,7 @@ type state struct {
 	operators  map[G.Op]bool    // stateful operators found in the variables' graphs
 	statistics []kernels.Vector // the batch norms' running statistics, which each rank updates from its own batch
 	dropouts   []*rand.PCG
+	noise      rand.PCG // for the dropouts and random nodes of compiled machines
 
 	generators generators // for Batch.Rand
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"math/rand/v2"
 
 	"github.com/gorun-ml/gorun/worker/internal/blas"
 	"github.com/gorun-ml/gorun/worker/internal/inside"
@@ -34,6 +35,8 @@ type MachineConfig struct {
 	Float32 bool
 	// Device runs the graph. The default is the CPU.
 	Device program.Device
+	// Rand generates the dropout masks and the values of random nodes. The default has a random seed.
+	Rand *rand.Rand
 	// Notify receives a line that explains why the graph runs more slowly than requested. The default logs it.
 	Notify func(line string)
 	// Ready, if set, is called during the backward pass as soon as the Grad of a learnable is complete.
@@ -45,6 +48,9 @@ func NewMachine(g *G.ExprGraph, config MachineConfig, options ...G.VMOpt) *Machi
 	blas.Install()
 	if config.Device == nil {
 		config.Device = program.CPU{}
+	}
+	if config.Rand == nil {
+		config.Rand = rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
 	}
 	if config.Notify == nil {
 		config.Notify = func(line string) { log.Print(line) }
@@ -113,7 +119,7 @@ func (m *Machine) RunAll() error {
 	if m.graph == nil {
 		return m.tape.RunAll()
 	}
-	err := m.current.run()
+	err := m.current.run(m.config.Rand)
 	m.ran = err == nil
 	return err
 }

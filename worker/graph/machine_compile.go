@@ -18,6 +18,7 @@ type passBuilder struct {
 	schedule *schedule
 	pass     *machinePass
 	internal map[*G.Node]bool // nodes inside calls such as G.Conv2d, which the program never sees
+	dropouts int
 }
 
 // compilePass compiles g for the modes that its operators are in. The caller must be inside withGorgonia.
@@ -162,6 +163,11 @@ func (b *passBuilder) node(n *G.Node) (made *G.Node, err error) {
 		var x [1]float32
 		err = store(x[:], n.Value())
 		made = b.scalar(x[0])
+	case t == "randomOp":
+		var noise noiseInput
+		noise, err = newNoiseInput(stockNode{n})
+		b.pass.noise = append(b.pass.noise, noise)
+		made = b.leaf(typeFor(n), n.Shape(), noise.data)
 	case len(operands) == 0:
 		l := newLeafInput(n)
 		b.pass.leaves = append(b.pass.leaves, l)
@@ -207,10 +213,10 @@ func (b *passBuilder) scalar(x float32) *G.Node {
 	return b.graph.AddNode(G.NewConstant(x, G.WithName(fmt.Sprint("gorun ", x))))
 }
 
-// dropout copies a G.Dropout. Its masks are seeded from the operator's own generator, which package dist controls.
+// dropout copies a G.Dropout in its current mode.
 func (b *passBuilder) dropout(n stockNode, x *G.Node) (*G.Node, error) {
 	p := b.pass
-	drop := op.Dropout{Layer: strconv.Itoa(len(p.generators))}
+	drop := op.Dropout{Layer: strconv.Itoa(b.dropouts)}
 	if n.field("isTraining").Bool() {
 		drop.P = float32(n.field("probability").Float())
 	}
@@ -218,7 +224,7 @@ func (b *passBuilder) dropout(n stockNode, x *G.Node) (*G.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.generators = append(p.generators, attribute[func() float64](n, "rndGen"))
+	b.dropouts++
 	for row := len(p.draw.Samples); row < x.Shape()[0]; row++ {
 		p.draw.Samples = append(p.draw.Samples, row)
 	}

@@ -13,17 +13,16 @@ import (
 
 var errUnbound = errors.New("has no value: bind one with G.Let before RunAll")
 
-// leafInput gives a Machine's program the value of an input, a weight, a constant or a random node.
+// leafInput gives a Machine's program the value of an input, a weight or a constant.
 type leafInput struct {
 	node   *G.Node
 	value  program.Value
 	data   []float32
 	shared bool // data is the memory of the node's float32 tensor, which lasts until the node gets another tensor
-	random bool
 }
 
 func newLeafInput(n *G.Node) *leafInput {
-	l := &leafInput{node: n, random: typeOf(n) == "randomOp"}
+	l := &leafInput{node: n}
 	l.data, _ = contiguousFloats(n.Value())
 	size := n.Shape().TotalSize()
 	if l.shared = len(l.data) == size; !l.shared {
@@ -33,13 +32,8 @@ func newLeafInput(n *G.Node) *leafInput {
 }
 
 // read updates the leaf's memory in step. An error is the end of a sentence about the node.
-func (l *leafInput) read(step program.Step) (err error) {
+func (l *leafInput) read(step program.Step) error {
 	v := l.node.Value()
-	if l.random {
-		if v, err = l.node.Op().Do(); err != nil {
-			return fmt.Errorf("fails: %w", err)
-		}
-	}
 	if v == nil {
 		return errUnbound
 	}

@@ -3,7 +3,7 @@ package graph
 import (
 	"errors"
 	"fmt"
-	"math"
+	"math/rand/v2"
 
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/program"
@@ -20,13 +20,13 @@ type machinePass struct {
 	device  program.Device
 	step    program.Step
 
-	leaves     []*leafInput
-	gradients  []*gradientOutput // by hook
-	values     []*valueOutput
-	omitted    G.Nodes
-	norms      []*normState
-	reads      []read
-	generators []*func() float64 // of the dropouts
+	leaves    []*leafInput
+	gradients []*gradientOutput // by hook
+	values    []*valueOutput
+	omitted   G.Nodes
+	norms     []*normState
+	reads     []read
+	noise     []noiseInput
 
 	draw    op.Draw
 	onHook  func(hook int)
@@ -71,10 +71,12 @@ func (p *machinePass) readLeaves() error {
 }
 
 // run runs the program, and binds its results to the graph's nodes.
-func (p *machinePass) run() error {
-	p.draw.Seed = 0
-	for _, generate := range p.generators {
-		p.draw.Seed += math.Float64bits((*generate)())
+func (p *machinePass) run(random *rand.Rand) error {
+	if p.draw.Samples != nil { // the graph has dropout
+		p.draw.Seed = random.Uint64()
+	}
+	for _, n := range p.noise {
+		n.fill(random)
 	}
 	for _, s := range p.norms {
 		s.readRunning()

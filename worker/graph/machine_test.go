@@ -10,7 +10,6 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/kernels"
-	"github.com/gorun-ml/gorun/worker/internal/inside"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/program"
 	G "gorgonia.org/gorgonia"
@@ -69,7 +68,8 @@ func newTapeProgram(t *testing.T, dt tensor.Dtype, on program.Device) *tapeProgr
 		if on == nil {
 			return G.NewTapeMachine(g, append(options, G.TraceExec())...) // otherwise the backward pass overwrites values
 		}
-		vm := NewMachine(g, MachineConfig{Float32: true, Device: on, Notify: func(line string) { p.notices = append(p.notices, line) }}, options...)
+		notify := func(line string) { p.notices = append(p.notices, line) }
+		vm := NewMachine(g, MachineConfig{Float32: true, Device: on, Rand: rand.New(rand.NewPCG(3, 4)), Notify: notify}, options...)
 		t.Cleanup(func() { noError(vm.Close()) })
 		return vm
 	}
@@ -360,7 +360,6 @@ func TestMachineDropout(t *testing.T) {
 		}
 		return factors, dropped
 	}
-	inside.DrawDropout(out.Op(), p.random.Float64)
 	first, dropped := mask()
 	if second, _ := mask(); slices.Equal(first, second) || dropped < 330 || dropped > 470 || largest(first) != 1.25 {
 		t.Errorf("dropped %d of 2000 and scaled by %v; same mask twice: %t", dropped, largest(first), slices.Equal(first, second))
@@ -381,6 +380,29 @@ func TestMachineDrawsRandomNodesInEachRun(t *testing.T) {
 		p.train(p.machine(), func() { p.see(noise.Value()) })
 		if s := p.seen; !slices.Equal(s[0], s[1]) || slices.Equal(s[0], s[2]) || p.notices != nil {
 			t.Errorf("on %T: noise and gradients: %v, notices: %q", on, s, p.notices)
+		}
+	}
+}
+
+func TestMachineNoiseDistributions(t *testing.T) {
+	p := newTapeProgram(t, G.Float32, program.CPU{})
+	want := map[*G.Node][2]float64{
+		G.UniformRandomNode(p.g, p.dt, -1, 5, 200, 100):    {2, 3},
+		G.GaussianRandomNode(p.g, p.dt, 1, 2, 200, 101):    {1, 4},
+		G.BinomialRandomNode(p.g, p.dt, 4, 0.25, 200, 102): {1, 0.75},
+	}
+	for n := range want {
+		G.Must(G.Neg(n))
+	}
+	p.run(p.newVM(p.g))
+	for n, moments := range want {
+		var sum, squares, count float64
+		for _, x := range elementsOf(n.Value()) {
+			sum, squares, count = sum+float64(x), squares+float64(x*x), count+1
+		}
+		mean := sum / count
+		if variance := squares/count - mean*mean; !approx.Close(mean, moments[0], 0.05) || !approx.Close(variance, moments[1], 0.05) || p.notices != nil {
+			t.Errorf("%v has the mean %v and the variance %v, want %v; notices: %q", n.Op(), mean, variance, moments, p.notices)
 		}
 	}
 }

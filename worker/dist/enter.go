@@ -21,7 +21,9 @@ func (l *loop) enter() (current bool) {
 			return l.at.Loop == l.number
 		}
 		own := signal{call: call{Kind: callBegin}}
-		own.flags[flagGradients] = l.kind != implicit && (l.number > 1 || j.size == 1) && j.state.hasGradients()
+		// A replacement computes the gradients of an implicit loop itself, unless a loop over batches has accumulated them.
+		recomputed := l.kind == implicit && (l.at.Implicit || l.number == 1)
+		own.flags[flagGradients] = !recomputed && (l.number > 1 || j.size == 1) && j.state.hasGradients()
 		j.exchange(own, func(s session, all signals) (err error) {
 			p, gradients := sn.progress, sn.gradients()
 			if p.Loop < l.number {
@@ -50,7 +52,7 @@ func (l *loop) load(s session) error {
 		}
 		return nil
 	}
-	if l.kind == implicit { // the program has already computed this step's gradients
+	if l.kind == implicit && (l.at.Loop > l.number || len(sn.gradients()) == 0) { // the program has already computed this step's gradients
 		defer j.state.restoreGradients(j.state.saveGradients())
 	}
 	mismatch := sn.Reload()

@@ -168,9 +168,31 @@ func libraryWithTwoSolvers(job *Job, fault func(), _ func([]float64)) []float64 
 	return append(m.weights(), losses...)
 }
 
+// fullBatch accumulates the gradients of an epoch, and applies them after its loop.
+func fullBatch(job *Job, fault func(), save func([]float64)) []float64 {
+	m := newRegression(G.Float64, batch, 1, nil)
+	solver := job.Solver(adam(), m.learnables)
+	for range 3 {
+		var model []G.ValueGrad
+		for _, b := range job.Batches(samples, batch, 1) {
+			m.backward(b.Start, sample)
+			model = G.NodesToValueGrads(m.learnables)
+			fault()
+		}
+		m.scaleGradient(0.5)
+		fault()
+		_ = solver.Step(model)
+		fault()
+		if job.Rank() == 0 && !job.Replaying() {
+			save(m.weights())
+		}
+	}
+	return m.weights()
+}
+
 var faultyPrograms = map[string]faultyProgram{
 	"habits": habits, "uneven shards": unevenShards, "two periods": twoPeriods, "library": libraryFit, "two solvers": libraryWithTwoSolvers,
-	"compiled": compiled,
+	"compiled": compiled, "full batch": fullBatch,
 }
 
 // runWithFaults runs a program on 3 ranks, and resumes it if it is stopped. inject is called at each fault point of

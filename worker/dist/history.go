@@ -77,7 +77,7 @@ type passRecord struct {
 type loopRecord struct {
 	Loop    int         `json:"loop"`
 	Samples int         `json:"samples,omitempty"`
-	Last    *passRecord `json:"last,omitempty"`    // only if it left the loop, or no earlier loop had as many samples
+	Last    *passRecord `json:"last,omitempty"`    // only if it left the loop, Step follows the loop, or no earlier loop had as many samples
 	Scalars scalars     `json:"scalars,omitempty"` // those that differ from the previous record
 	Results []result    `json:"results,omitempty"`
 }
@@ -103,11 +103,12 @@ func parseHistory(encoded []byte) (history, error) {
 	return h, nil
 }
 
-// add records a loop that has ended at position p with the given values, and the results of the calls after it.
-func (h *history) add(p progress, values scalars, results []result) {
+// add records a loop that has ended at position p with the given values, and the results of the calls after it. next is
+// the position in the following loop.
+func (h *history) add(p, next progress, values scalars, results []result) {
 	maps.DeleteFunc(values, func(name string, value []byte) bool { return bytes.Equal(h.latest[name], value) })
 	r := loopRecord{Loop: p.Loop, Scalars: values, Results: results}
-	if p.Last != nil && p.Last.Loop == p.Loop && (p.Last.Left || !h.samples[p.Samples]) {
+	if p.Last != nil && p.Last.Loop == p.Loop && (p.Last.Left || next.Implicit || !h.samples[p.Samples]) {
 		r.Last, r.Samples = p.Last, p.Samples
 	}
 	if r.Last == nil && len(values) == 0 && len(results) == 0 {

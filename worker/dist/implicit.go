@@ -45,7 +45,9 @@ func (l *loop) enterWithGradients(params []parameter) (current, stale bool) {
 	}
 	current = l.enter()
 	for i, p := range params {
-		copy(p.grad.Bytes, grads[i])
+		if !l.unapplied || p.gradient().Len() == 0 { // otherwise enter has loaded it
+			copy(p.grad.Bytes, grads[i])
+		}
 		stale = stale || !bytes.Equal(p.Data.Bytes, weights[i])
 	}
 	return current, stale

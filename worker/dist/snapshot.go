@@ -61,7 +61,7 @@ func (e *encodedSnapshot) add(name string, data kernels.Vector) {
 // part of the history.
 func (sn *snapshot) take(p progress, tensors []worker.Tensor) {
 	if p.Loop > sn.progress.Loop {
-		sn.history.add(sn.progress, scalarsIn(sn.tensors), sn.journal.values(0, nil))
+		sn.history.add(sn.progress, p, scalarsIn(sn.tensors), sn.journal.values(0, nil))
 	}
 	clear(sn.tensors[min(len(tensors), len(sn.tensors)):]) // frees their memory
 	sn.tensors = resize(sn.tensors, len(tensors))

@@ -248,7 +248,7 @@ func (l *loop) endStep(s session, next progress) error {
 			return err
 		}
 	}
-	if next.Updates == 0 && j.size > 1 && !next.Left && (next.Batch == 0 || next.Step == unusedSolverSteps) {
+	if next.Updates == 0 && j.size > 1 && !next.Left && (next.Batch == 0 || next.Step == unusedSolverSteps) && !j.state.hasGradients() {
 		j.note("warning: the loop has not averaged any gradients yet: " + useTheSolver)
 		j.printNotes(s)
 	}

@@ -38,14 +38,17 @@ func (r runner) compareOverlap(w io.Writer, mbits float64) error {
 		}
 		mbits = gradientMbits(models["deep"]) / (backwardShare * results[0].RunAll / 1000)
 	}
-	results, err := r.interleave(independent, job("2").onLink(mbits), job("2", "-serial").onLink(mbits))
+	results, err := r.interleave(independent, job("2").onLink(mbits), job("2", "-serial").onLink(mbits), job("2", "-serial"))
 	if err != nil {
 		return err
 	}
-	compute, overlapped, serial := results[0].Wall, results[1].Wall, results[2].Wall
-	fmt.Fprintln(w, "link_mbits,estimated_backward_ms,no_communication_ms,overlap_ms,no_overlap_ms,fraction_hidden")
-	fmt.Fprintf(w, "%.0f,%.1f,%.1f,%.1f,%.1f,%.2f\n",
-		mbits, backwardShare*results[0].RunAll, compute, overlapped, serial, (serial-overlapped)/(serial-compute))
+	// An unlimited link leaves the CPU time of TCP and the wait for the slower rank, which busy cores can't hide.
+	compute, overlapped, serial, unlimited := results[0].Wall, results[1].Wall, results[2].Wall, results[3].Wall
+	saved := serial - overlapped
+	fmt.Fprintln(w, "link_mbits,estimated_backward_ms,no_communication_ms,unlimited_link_ms,overlap_ms,no_overlap_ms,"+
+		"fraction_hidden,fraction_of_link_time_hidden")
+	fmt.Fprintf(w, "%.0f,%.1f,%.1f,%.1f,%.1f,%.1f,%.2f,%.2f\n",
+		mbits, backwardShare*results[0].RunAll, compute, unlimited, overlapped, serial, saved/(serial-compute), saved/(serial-unlimited))
 	return nil
 }
 

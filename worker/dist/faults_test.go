@@ -190,14 +190,38 @@ func fullBatch(job *Job, fault func(), save func([]float64)) []float64 {
 	return m.weights()
 }
 
+// twoPhases has two solvers, of which a fault may separate the calls, and continues in a library's loop.
+func twoPhases(job *Job, fault func(), save func([]float64)) []float64 {
+	m := newRegression(G.Float32, batch, 1, nil).compile(job)
+	learnables := G.NodesToValueGrads(m.learnables)
+	first, second := job.Solver(adam(), learnables[:1]), job.Solver(G.NewMomentum(), learnables[1:])
+	step := func(start int) {
+		m.backward(start, sample)
+		_ = first.Step(learnables[:1])
+		fault()
+		_ = second.Step(learnables[1:])
+		fault()
+	}
+	for _, b := range job.Batches(11*batch, batch, 1) {
+		step(b.Start)
+	}
+	if job.Rank() == 0 && !job.Replaying() {
+		save(m.weights())
+	}
+	for i := job.Rank(); i < 9; i += job.Size() {
+		step(i * batch)
+	}
+	return m.weights()
+}
+
 var faultyPrograms = map[string]faultyProgram{
 	"habits": habits, "uneven shards": unevenShards, "two periods": twoPeriods, "library": libraryFit, "two solvers": libraryWithTwoSolvers,
-	"compiled": compiled, "full batch": fullBatch,
+	"compiled": compiled, "full batch": fullBatch, "two phases": twoPhases,
 }
 
 // runWithFaults runs a program on 3 ranks, and resumes it if it is stopped. inject is called at each fault point of
 // the first run. The result is the program's, followed by what it has saved last.
-func runWithFaults(t *testing.T, name, dir string, inject func(c *cluster, job *Job, process int)) []float64 {
+func runWithFaults(t *testing.T, name string, program faultyProgram, dir string, inject func(c *cluster, job *Job, process int)) []float64 {
 	t.Helper()
 	var saved atomic.Pointer[[]float64]
 	saved.Store(new([]float64))
@@ -206,7 +230,7 @@ func runWithFaults(t *testing.T, name, dir string, inject func(c *cluster, job *
 		c.OwnHosts = name == "compiled" // all-reduces through shared memory do not overlap
 		c.Saves = control.Checkpointing{Dir: dir, Resume: dir != ""}
 		c.program = func(job *Job, process int) []float64 {
-			return faultyPrograms[name](job, func() {
+			return program(job, func() {
 				if !resumed {
 					inject(c, job, process)
 				}
@@ -238,45 +262,49 @@ func die(c *cluster, process int) {
 }
 
 func TestFaultAtEveryCall(t *testing.T) {
+	for name, program := range faultyPrograms {
+		checkFaultAtEveryCall(t, name, program)
+	}
+}
+
+func checkFaultAtEveryCall(t *testing.T, name string, program faultyProgram) {
 	stop := func(c *cluster, _ int) { c.Stop() }
-	for name := range faultyPrograms {
-		var calls int64
-		want := runWithFaults(t, name, "", func(_ *cluster, job *Job, _ int) {
-			if job.Rank() == 0 {
-				calls++
-			}
-		})
-		t.Logf("%s has %d fault points", name, calls)
-		for _, fault := range []struct {
-			name string
-			rank int
-			do   func(*cluster, int)
-		}{{"kill rank 0", 0, die}, {"kill rank 1", 1, die}, {"stop", 2, stop}} {
-			for at := range calls {
-				t.Run(fmt.Sprint(name, "/", fault.name, "/", at), func(t *testing.T) {
-					if int(at)%9 != 3*fault.rank {
-						testsize.Long(t)
+	var calls int64
+	want := runWithFaults(t, name, program, "", func(_ *cluster, job *Job, _ int) {
+		if job.Rank() == 0 {
+			calls++
+		}
+	})
+	t.Logf("%s has %d fault points", name, calls)
+	for _, fault := range []struct {
+		name string
+		rank int
+		do   func(*cluster, int)
+	}{{"kill rank 0", 0, die}, {"kill rank 1", 1, die}, {"stop", 2, stop}} {
+		for at := range calls {
+			t.Run(fmt.Sprint(name, "/", fault.name, "/", at), func(t *testing.T) {
+				if int(at)%9 != 3*fault.rank {
+					testsize.Long(t)
+				}
+				dir := ""
+				if fault.name == "stop" {
+					dir = t.TempDir()
+				}
+				var n atomic.Int64
+				checkClose(t, runWithFaults(t, name, program, dir, func(c *cluster, job *Job, process int) {
+					if job.Rank() == fault.rank && n.Add(1) == at+1 {
+						fault.do(c, process)
 					}
-					dir := ""
-					if fault.name == "stop" {
-						dir = t.TempDir()
-					}
-					var n atomic.Int64
-					checkClose(t, runWithFaults(t, name, dir, func(c *cluster, job *Job, process int) {
-						if job.Rank() == fault.rank && n.Add(1) == at+1 {
-							fault.do(c, process)
-						}
-					}), want, 0)
-				})
-			}
+				}), want, 0)
+			})
 		}
 	}
 }
 
 // Ranks are killed by others, so they are lost inside collectives, recoveries and replays too.
 func TestRandomKills(t *testing.T) {
-	for name := range faultyPrograms {
-		want := runWithFaults(t, name, "", func(*cluster, *Job, int) {})
+	for name, program := range faultyPrograms {
+		want := runWithFaults(t, name, program, "", func(*cluster, *Job, int) {})
 		for seed := range uint64(10) {
 			t.Run(fmt.Sprint(name, "/", seed), func(t *testing.T) {
 				if seed > 1 {
@@ -286,7 +314,7 @@ func TestRandomKills(t *testing.T) {
 				var killers sync.WaitGroup
 				defer killers.Wait()
 				random, kills := rand.New(rand.NewPCG(seed, 0)), 0
-				checkClose(t, runWithFaults(t, name, "", func(c *cluster, _ *Job, _ int) {
+				checkClose(t, runWithFaults(t, name, program, "", func(c *cluster, _ *Job, _ int) {
 					mu.Lock()
 					defer mu.Unlock()
 					if kills == 8 || random.IntN(15) > 0 {

@@ -127,16 +127,15 @@ func (l *loop) run() {
 func (l *loop) skip() {
 	j := l.job
 	var r loopRecord
-	j.link.read(func(s session) {
-		if r = j.replayFrom(s, l.number); l.kind == implicit {
-			j.snapshot.undoUpdates(l.number + 1)
-		}
-	})
+	j.link.read(func(s session) { r = j.replayFrom(s, l.number) })
 	if last := l.at.Last; last != nil && last.Loop == l.number {
 		r.Last = last
 	}
 	if r.Last != nil && l.kind != implicit {
 		l.repeat(r.Last, false)
+	}
+	if l.kind == implicit || l.at.Implicit { // the next forward pass may serve a solver that has not stepped yet
+		j.link.read(func(session) { j.snapshot.undoUpdates(l.number + 1) })
 	}
 	maps.Copy(j.scalars, r.Scalars)
 	j.state.setScalars(j.scalars)

@@ -17,3 +17,4 @@
 #include "reduce.cu"
 #include "scale.cu"
 #include "softmax.cu"
+#include "solver.cu"

@@ -54,7 +54,7 @@ struct Orders {
 	long mode = 0;      // the compute mode: 2 and 3 refuse this process
 } orders;
 
-std::atomic<long> launches, calls, handles;
+std::atomic<long> launches, calls, handles, uploaded, downloaded;
 
 struct Device {
 	int number;
@@ -144,6 +144,10 @@ API fakeHeld() {
 		n += d->memory.count();
 	return n;
 }
+
+// fakeUploaded and fakeDownloaded return the bytes that were copied since their last call.
+API fakeUploaded() { return uploaded.exchange(0); }
+API fakeDownloaded() { return downloaded.exchange(0); }
 
 API cuInit(unsigned) {
 	static std::once_flag once;
@@ -508,6 +512,7 @@ API cuMemcpyHtoDAsync_v2(uint64_t to, const void *from, size_t bytes, Stream *s)
 	CHECK(ready());
 	if (!current->memory.fits(to, bytes))
 		return invalidValue;
+	uploaded += bytes;
 	work(s, [=] { memcpy(real((void *)to), from, bytes); });
 	return success;
 }
@@ -516,6 +521,7 @@ API cuMemcpyDtoHAsync_v2(void *to, uint64_t from, size_t bytes, Stream *s) {
 	CHECK(ready());
 	if (!current->memory.fits(from, bytes))
 		return invalidValue;
+	downloaded += bytes;
 	work(s, [=] { memcpy(to, real((void *)from), bytes); });
 	return success;
 }

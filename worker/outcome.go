@@ -113,6 +113,9 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 		AtLimit: sums[totalBeyond] > 0 || s.atMaxSteps(),
 	})
 	if do.Repair && s.verifier.state != nil {
+		if _, err := s.st.Foreign.Tensors(); err != nil { // downloads what a GPU holds
+			return s.fail(err)
+		}
 		if _, err := s.verifier.check(); err != nil {
 			return s.fail(err)
 		}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/gorun-ml/gorun/kernels"
-	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
@@ -21,10 +20,15 @@ import (
 // State.Extra is not compared, because it may legitimately differ between ranks. Programs without a model use a
 // sumReplica instead.
 type modelReplica struct {
-	tensors []Tensor // parameters, then the optimizer's
-	at      *gradsync.Placement
+	tensors []Tensor        // parameters, then the optimizer's
+	at      rangeDownloader // nil if the tensors are always on the host
 	bytes   int
 	every   int
+}
+
+// A rangeDownloader makes the bytes [lo, hi) of a tensor's host memory current, if a GPU holds the tensor.
+type rangeDownloader interface {
+	DownloadRange(t tensor.Tensor, lo, hi int)
 }
 
 // newModelReplica returns a replica that compares st between ranks at the given interval in steps. It returns
@@ -54,7 +58,9 @@ func (m *modelReplica) hash(step int) int64 {
 		}
 		n := len(t.Data.Bytes)
 		if lo < n {
-			m.at.DownloadRange(tensor.Tensor(t), max(lo, 0), min(hi, n))
+			if m.at != nil {
+				m.at.DownloadRange(tensor.Tensor(t), max(lo, 0), min(hi, n))
+			}
 			sum = kernels.CRC32C(sum, t.Data.Bytes[max(lo, 0):min(hi, n)])
 		}
 		lo, hi = lo-n, hi-n
@@ -92,13 +98,25 @@ type snapshotReplica struct {
 	repairs int // in this generation
 }
 
+// A residentSnapshot is a Replicated state that may keep part of its snapshot on a GPU until Tensors is called.
+type residentSnapshot interface {
+	rangeDownloader
+	// ListTensors is like Tensors, but downloads nothing.
+	ListTensors() ([]Tensor, error)
+}
+
 // refresh returns the replica for owner's latest snapshot, or nil if there is none.
 func (r *snapshotReplica) refresh(owner Replicated, every int) replica {
-	tensors, err := owner.Tensors()
+	list := owner.Tensors
+	resident, ok := owner.(residentSnapshot)
+	if ok {
+		list = resident.ListTensors
+	}
+	tensors, err := list()
 	if err != nil {
 		return nil // the error is reported when a checkpoint needs the tensors
 	}
-	r.owner, r.modelReplica = owner, modelReplica{tensors: tensors, every: every}
+	r.owner, r.modelReplica = owner, modelReplica{tensors: tensors, at: resident, every: every}
 	for _, t := range tensors {
 		r.bytes += len(t.Data.Bytes)
 	}

@@ -12,10 +12,12 @@ import (
 	"runtime"
 
 	"github.com/gorun-ml/gorun/kernels/cuda"
+	"github.com/gorun-ml/gorun/worker/internal/gpuhandle"
 )
 
 // A GPU is an open CUDA device. It implements program.Device and optim.Unit. It is not safe for concurrent use.
 type GPU struct {
+	handle
 	device  *cuda.Device
 	compute *cuda.Stream // runs all kernels
 	down    *cuda.Stream // downloads gradients, overlapping with compute
@@ -29,6 +31,8 @@ type GPU struct {
 	version int     // incremented whenever the set of mirrors changes
 	failed  error   // the first error that has not been returned to a caller yet
 }
+
+type handle = gpuhandle.Handle
 
 // ErrNone reports that this build or this machine has no usable GPU.
 var ErrNone = cuda.ErrUnavailable
@@ -70,6 +74,7 @@ func Open(library string, choose func(gpus int) (int, error)) (*GPU, error) {
 	if err != nil {
 		return nil, errors.Join(err, g.close())
 	}
+	g.handle = gpuhandle.New(g.compute, func(x []float32) (cuda.Pointer, bool) { return g.mirrors.of(x) })
 	return g, nil
 }
 

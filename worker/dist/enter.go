@@ -56,6 +56,9 @@ func (l *loop) load(s session) error {
 		defer j.state.restoreGradients(j.state.saveGradients())
 	}
 	mismatch := sn.Reload()
+	if err := j.state.resident.Err(); err != nil {
+		return err
+	}
 	if l.at.Loop > l.number { // the program has not yet registered the variables of later loops
 		return nil
 	}
@@ -136,6 +139,9 @@ func (l *loop) begin(s session, p progress, gradients []worker.Tensor) error {
 
 // takeFromRank0 makes rank 0's position, live state and extra tensors the snapshot of all ranks. It is collective.
 func (j *Job) takeFromRank0(s session, p progress, extra []worker.Tensor) error {
+	if err := j.state.resident.MoveAllToHost(); err != nil {
+		return err
+	}
 	p, err := transfer.Value(s.comm, 0, p)
 	if err != nil {
 		return err

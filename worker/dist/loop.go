@@ -81,6 +81,7 @@ func (j *Job) iterate(name string, arguments loop) iter.Seq2[int, Batch] {
 		l.yield, j.implicitVariables = yield, 0
 		j.open(&l) // j.loop remains set if the body panics
 		l.run()
+		j.checkGPU(j.state.resident.Trim())
 		j.loop = nil
 	}
 }
@@ -182,6 +183,7 @@ func (l *loop) repeat(r *passRecord, trial bool) bool {
 	j.state.restoreGradients(nil)
 	more := l.body(index)
 	j.link.read(func(session) { _ = j.snapshot.Reload() }) // loop.enter reports a mismatch
+	j.checkGPU(j.state.resident.Err())
 	return more
 }
 

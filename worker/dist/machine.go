@@ -3,9 +3,7 @@ package dist
 import (
 	"math/rand/v2"
 
-	"github.com/gorun-ml/gorun/worker/device"
 	"github.com/gorun-ml/gorun/worker/graph"
-	"github.com/gorun-ml/gorun/worker/internal/rankgpu"
 	G "gorgonia.org/gorgonia"
 )
 
@@ -25,13 +23,14 @@ func (j *Job) Float32Machine(g *G.ExprGraph, options ...G.VMOpt) *graph.Machine 
 }
 
 func (j *Job) newMachine(g *G.ExprGraph, config graph.MachineConfig, options []G.VMOpt) (m *graph.Machine) {
-	if gpu := j.openGPU(); gpu != nil {
-		config.Device = gpu
+	gpu := j.openGPU()
+	if gpu != nil {
+		config.Device = &j.state.resident
 	}
 	config.Rand, config.Notify = rand.New(&j.state.noise), j.notify
 	config.Ready = func(learnable *G.Node) { j.gradientReady(m, learnable) }
 	m = graph.NewMachine(g, config, options...)
-	if gpu, ok := m.Device().(*device.GPU); ok {
+	if m.Device() == &j.state.resident {
 		j.gpu.used = true
 		j.notify("the graph runs on " + gpu.String())
 	}
@@ -65,39 +64,5 @@ func recycleMachines(params []parameter) {
 			p.machine.Recycle()
 			p.machine = nil
 		}
-	}
-}
-
-// jobGPU is the GPU that a job's machines share. It stays open until the process ends, because they may outlive Close.
-type jobGPU struct {
-	access rankgpu.Access
-	known  chan struct{} // closed when access is set
-	device *device.GPU
-	opened bool
-	used   bool
-}
-
-// openGPU returns this rank's GPU, or nil if it computes on the CPU.
-func (j *Job) openGPU() *device.GPU {
-	g := &j.gpu
-	if !g.opened && !j.closed {
-		<-g.known
-		var err error
-		if g.device, err = g.access.Open(); err != nil {
-			j.link.fail(err)
-		}
-		g.opened = true
-	}
-	return g.device
-}
-
-// OpensGPU implements rankgpu.User.
-func (*snapshot) OpensGPU() {}
-
-// warnOfUnusedGPU warns if the job was given GPUs and trains without them. The process must have joined the job.
-func (j *Job) warnOfUnusedGPU() {
-	if j.gpu.access.Required && !j.gpu.used {
-		j.note("warning: --device cuda has no effect, because this program computes its steps on the CPU: " +
-			"only a graph that job.Machine or job.Float32Machine compiles runs on a GPU")
 	}
 }

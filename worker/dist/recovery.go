@@ -82,6 +82,9 @@ func (sn *snapshot) copyFrom(c *collective.Comm, root int, whole bool) error {
 		h.Journal.Results[i].Data = nil
 	}
 	if whole {
+		if err := sn.live.resident.DownloadSaved(); err != nil {
+			return err
+		}
 		tensors = append(append(tensors, bytesTensor(historyName, sn.history.encoded)), sn.tensors...)
 	}
 	h, err := transfer.Value(c, root, h)

@@ -12,6 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
 // Tensor names and name prefixes in a snapshot. Weights have the names of their nodes, without a prefix.
@@ -30,7 +31,7 @@ const (
 // ranks, and implements worker.Replicated.
 type snapshot struct {
 	progress progress
-	tensors  []worker.Tensor
+	tensors  []worker.Tensor // moments are stale until live.resident has downloaded them
 	history  history
 	journal  journal
 
@@ -63,6 +64,7 @@ func (sn *snapshot) take(p progress, tensors []worker.Tensor) {
 	if p.Loop > sn.progress.Loop {
 		sn.history.add(sn.progress, p, scalarsIn(sn.tensors), sn.journal.values(0, nil))
 	}
+	sn.live.resident.DiscardSaved()
 	clear(sn.tensors[min(len(tensors), len(sn.tensors)):]) // frees their memory
 	sn.tensors = resize(sn.tensors, len(tensors))
 	for i, t := range tensors {
@@ -71,7 +73,7 @@ func (sn *snapshot) take(p progress, tensors []worker.Tensor) {
 			held.Name, held.Shape, held.Data.Bytes = t.Name, slices.Clone(t.Shape), allocate(len(t.Data.Bytes))
 		}
 		held.Data.Type = t.Data.Type
-		copy(held.Data.Bytes, t.Data.Bytes)
+		sn.live.resident.Save(held.Data.Bytes, t.Data.Bytes)
 	}
 	sn.moveTo(p)
 }
@@ -102,6 +104,9 @@ func (sn *snapshot) NeverRestored() { sn.neverRestored = true }
 func (sn *snapshot) Drop() { *sn = snapshot{roster: sn.roster, live: sn.live} }
 
 func (sn *snapshot) Reload() error {
+	if err := sn.live.resident.MoveAllToHost(); err != nil {
+		return err
+	}
 	tensors := indexByName(sn.tensors)
 	maps.DeleteFunc(tensors, func(name string, _ worker.Tensor) bool { return strings.HasPrefix(name, undoPrefix) })
 	maps.Copy(tensors, sn.ownGradients())
@@ -109,6 +114,17 @@ func (sn *snapshot) Reload() error {
 }
 
 func (sn *snapshot) Tensors() ([]worker.Tensor, error) {
+	if err := sn.live.resident.DownloadSaved(); err != nil {
+		return nil, err
+	}
+	return sn.ListTensors()
+}
+
+func (sn *snapshot) DownloadRange(t tensor.Tensor, lo, hi int) {
+	sn.live.resident.DownloadSavedRange(t.Data.Bytes, lo, hi)
+}
+
+func (sn *snapshot) ListTensors() ([]worker.Tensor, error) {
 	e := &sn.encoded
 	e.tensors, e.counters, e.lengths = append(e.tensors[:0], sn.tensors...), e.counters[:0], e.lengths[:0]
 	for _, n := range sn.progress.counters() {

@@ -69,7 +69,7 @@ func (j *Job) Solver(solver G.Solver, learnables any) *Solver {
 	case err != nil:
 		j.refuse("job.Solver: %v", err)
 	default:
-		s.rate = *s.inside.Rate
+		s.rate, s.inside.Accelerator = *s.inside.Rate, &j.state.resident
 	}
 	if _, ok := solver.(*G.AdamW); ok {
 		j.note("note: gorgonia's AdamW does not change the weights, so gorun applies AdamW's update itself")
@@ -81,6 +81,7 @@ func (j *Job) Solver(solver G.Solver, learnables any) *Solver {
 		j.state.solvers = append(j.state.solvers, nil)
 	}
 	j.state.solvers[s.number] = s
+	j.checkGPU(j.state.resident.Trim()) // frees what earlier solvers no longer need
 	return s
 }
 
@@ -186,6 +187,7 @@ func (s *Solver) update(params []parameter) {
 		return
 	}
 	began := time.Now()
+	s.placeWeights(params)
 	step := s.solver.Step
 	if s.inside != nil {
 		step, params = s.inside.Step, s.inMomentOrder(params, sorted)
@@ -196,6 +198,7 @@ func (s *Solver) update(params []parameter) {
 		model[i] = p.learnable
 	}
 	if err := step(model); err != nil { // some weights may have been updated, so the step must not reach a snapshot
+		s.job.checkGPU(s.job.state.resident.Err())
 		s.job.refuse("solver.Step: gorgonia's %T failed: %v", s.solver, err)
 	}
 	l.pass.outcome.Optimizer += time.Since(began)

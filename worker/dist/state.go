@@ -15,6 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/graph"
 	"github.com/gorun-ml/gorun/worker/internal/inside"
+	"github.com/gorun-ml/gorun/worker/internal/resident"
 	G "gorgonia.org/gorgonia"
 )
 
@@ -25,6 +26,7 @@ type state struct {
 	byName    []*variable // the order of snapshots, because a program may take its weights from a map
 	names     map[string]bool
 	solvers   []*Solver
+	resident  resident.Store // what a GPU holds of them and of their snapshot
 
 	gradientsReady int // counts the gradients that machines have completed
 
@@ -195,7 +197,7 @@ func (st *state) refresh() {
 }
 
 // appendTensors appends the variables and solver state that a snapshot holds. The tensors alias the program's live
-// memory.
+// memory, which is stale for moments that are resident on a GPU.
 func (st *state) appendTensors(all []worker.Tensor) []worker.Tensor {
 	st.refresh()
 	for _, v := range st.byName {
@@ -243,13 +245,7 @@ func indexByName(tensors []worker.Tensor) map[string]worker.Tensor {
 }
 
 // vector returns the memory of a float32 or float64 value. It is empty for any other value.
-func vector(v G.Value) kernels.Vector {
-	narrow, wide := inside.Floats(v)
-	if narrow != nil {
-		return kernels.Of(narrow)
-	}
-	return kernels.Of(wide)
-}
+func vector(v G.Value) kernels.Vector { return inside.Vector(v) }
 
 // shapeOf returns a copy of shape if that has as many elements as data. Otherwise, as for a strided view of a
 // larger tensor, it returns the flat shape of data.

@@ -110,7 +110,7 @@ func (m *Machine) RunAll() error {
 		return nil
 	}
 	if m.graph != nil {
-		if err := m.prepare(); errors.Is(err, errUnbound) || errors.Is(err, errLoad) {
+		if err := m.prepare(); errors.Is(err, errUnbound) || errors.Is(err, errUpload) || errors.Is(err, errLoad) {
 			return err
 		} else if err != nil {
 			m.useTape(err)

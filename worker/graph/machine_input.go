@@ -4,21 +4,33 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"unsafe"
 
+	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/internal/inside"
 	"github.com/gorun-ml/gorun/worker/program"
 	G "gorgonia.org/gorgonia"
 	"gorgonia.org/tensor"
 )
 
-var errUnbound = errors.New("has no value: bind one with G.Let before RunAll")
+var (
+	errUnbound = errors.New("has no value: bind one with G.Let before RunAll")
+	errUpload  = errors.New("can't be uploaded")
+)
+
+// A residentDevice is a program.Device that keeps weights between runs.
+type residentDevice interface {
+	// Mirror returns the array to bind in place of x for the next run, or nil if the device doesn't hold x.
+	Mirror(x kernels.Vector) ([]float32, error)
+}
 
 // leafInput gives a Machine's program the value of an input, a weight or a constant.
 type leafInput struct {
 	node   *G.Node
 	value  program.Value
 	data   []float32
-	shared bool // data is the memory of the node's float32 tensor, which lasts until the node gets another tensor
+	shared bool      // data is the memory of the node's float32 tensor, which lasts until the node gets another tensor
+	mirror []float32 // is bound in place of data, unless it is nil
 }
 
 func newLeafInput(n *G.Node) *leafInput {
@@ -32,12 +44,21 @@ func newLeafInput(n *G.Node) *leafInput {
 }
 
 // read updates the leaf's memory in step. An error is the end of a sentence about the node.
-func (l *leafInput) read(step program.Step) error {
+func (l *leafInput) read(device program.Device, step program.Step) error {
 	v := l.node.Value()
 	if v == nil {
 		return errUnbound
 	}
 	narrow, wide := contiguousFloats(v)
+	if resident, ok := device.(residentDevice); ok {
+		var x kernels.Vector
+		if len(narrow)+len(wide) == len(l.data) {
+			x = inside.Vector(v)
+		}
+		if err := l.bindMirror(resident, step, x); err != nil || l.mirror != nil {
+			return err
+		}
+	}
 	if l.shared && (len(narrow) != len(l.data) || &narrow[0] != &l.data[0]) {
 		l.data, l.shared = make([]float32, len(l.data)), false
 		step.Bind(l.value, l.data)
@@ -51,6 +72,22 @@ func (l *leafInput) read(step program.Step) error {
 	default:
 		return l.convert(v)
 	}
+	return nil
+}
+
+// bindMirror binds the leaf to the device's copy of x, or to its own memory if there is none.
+func (l *leafInput) bindMirror(device residentDevice, step program.Step, x kernels.Vector) error {
+	mirror, err := device.Mirror(x)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w: %w", errUpload, err)
+	case unsafe.SliceData(mirror) == unsafe.SliceData(l.mirror):
+	case mirror == nil:
+		step.Bind(l.value, l.data)
+	default:
+		step.Bind(l.value, mirror)
+	}
+	l.mirror = mirror
 	return nil
 }
 

@@ -63,7 +63,7 @@ func (p *machinePass) load(config MachineConfig) (err error) {
 // readLeaves gives the program the current values of the graph's leaves.
 func (p *machinePass) readLeaves() error {
 	for _, l := range p.leaves {
-		if err := l.read(p.step); err != nil {
+		if err := l.read(p.device, p.step); err != nil {
 			return fmt.Errorf("%s %w", describeLeaf(l.node), err)
 		}
 	}

@@ -22,6 +22,8 @@ type Solver struct {
 	Counter *int
 	// Moments is the number of tensors that the solver keeps for each parameter: 0, 1 or 2.
 	Moments int
+	// Accelerator, if set, may apply the updates. Moment then returns stale values until it has moved them to the host.
+	Accelerator Accelerator
 
 	solver G.Solver
 	fields reflect.Value

@@ -1,0 +1,82 @@
+package dist
+
+import (
+	"fmt"
+
+	"github.com/gorun-ml/gorun/worker/device"
+	"github.com/gorun-ml/gorun/worker/internal/rankgpu"
+	G "gorgonia.org/gorgonia"
+)
+
+// jobGPU is the GPU that a job's machines share. It stays open until the process ends, because they may outlive Close.
+type jobGPU struct {
+	access rankgpu.Access
+	known  chan struct{} // closed when access is set
+	device *device.GPU
+	opened bool
+	used   bool
+}
+
+// openGPU returns this rank's GPU, or nil if it computes on the CPU.
+func (j *Job) openGPU() *device.GPU {
+	g := &j.gpu
+	if !g.opened && !j.closed {
+		<-g.known
+		var err error
+		g.device, err = g.access.Open()
+		j.checkGPU(err)
+		if g.device != nil {
+			j.state.resident.Use(g.device)
+		}
+		g.opened = true
+	}
+	return g.device
+}
+
+// OpensGPU implements rankgpu.User.
+func (*snapshot) OpensGPU() {}
+
+// warnOfUnusedGPU warns if the job was given GPUs and trains without them. The process must have joined the job.
+func (j *Job) warnOfUnusedGPU() {
+	if j.gpu.access.Required && !j.gpu.used {
+		j.note("warning: --device cuda has no effect, because this program computes its steps on the CPU: " +
+			"only a graph that job.Machine or job.Float32Machine compiles runs on a GPU")
+	}
+}
+
+// checkGPU ends the process if err is not nil. The job treats a lost GPU like a lost rank.
+func (j *Job) checkGPU(err error) {
+	if err != nil {
+		j.link.fail(err)
+	}
+}
+
+// placeWeights keeps the variables of each graph on the GPU if that has computed a gradient of params for it. The
+// solver then updates them there.
+func (s *Solver) placeWeights(params []parameter) {
+	j, store := s.job, &s.job.state.resident
+	var placed *G.ExprGraph
+	for _, p := range params {
+		switch {
+		case p.machine == nil || p.machine.Device() != store:
+		case s.inside == nil || !s.inside.Fused():
+			j.notify(fmt.Sprintf("%T has no GPU kernel, so it runs on the CPU, and each step uploads the weights", s.solver))
+			return
+		case store.Full():
+			j.notify("the solver's state does not fit on the GPU, so the solver runs on the CPU, and each step uploads the weights")
+			return
+		case p.graph == nil || p.graph != placed:
+			placed = p.graph
+			j.placeGraph(p.variable)
+		}
+	}
+}
+
+// placeGraph keeps weight on the GPU, and the other variables of its graph, such as frozen weights.
+func (j *Job) placeGraph(weight *variable) {
+	for _, v := range j.state.variables {
+		if v == weight || v.graph != nil && v.graph == weight.graph {
+			j.checkGPU(j.state.resident.Keep(v.Name, v.Data))
+		}
+	}
+}

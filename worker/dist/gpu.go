@@ -68,6 +68,10 @@ func (s *Solver) placeWeights(params []parameter) {
 		case p.graph == nil || p.graph != placed:
 			placed = p.graph
 			j.placeGraph(p.variable)
+			if !s.onGPU && !store.Full() {
+				s.onGPU = true
+				j.notify("the solver runs on the GPU, which keeps the weights and the solver's state")
+			}
 		}
 	}
 }

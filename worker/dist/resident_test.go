@@ -160,7 +160,7 @@ func TestSolverOnGPUSeesEdits(t *testing.T) {
 		}
 		onGPU, onCPU := train(func(s G.Solver) G.Solver { return s }), train(func(s G.Solver) G.Solver { return customSolver{s} })
 		checkClose(t, onGPU.must(t), onCPU.must(t), 0)
-		if said(onGPU, "runs on the CPU") || !said(onCPU, "customSolver has no GPU kernel") {
+		if !said(onGPU, "the solver runs on the GPU") || said(onGPU, "runs on the CPU") || !said(onCPU, "customSolver has no GPU kernel") {
 			t.Errorf("the jobs said %q and %q", onGPU.Said(), onCPU.Said())
 		}
 	}

@@ -25,6 +25,7 @@ type Solver struct {
 	listed  solverTensors
 	scratch stepScratch
 	layout  *bucketLayout // of the last call, if its all-reduce could overlap
+	onGPU   bool          // the log has said so
 }
 
 // stepScratch holds the slices that each call of Solver.Step reuses.

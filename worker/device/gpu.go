@@ -11,8 +11,8 @@ import (
 	"fmt"
 	"runtime"
 
+	"github.com/gorun-ml/gorun/internal/compute/gpuhandle"
 	"github.com/gorun-ml/gorun/kernels/cuda"
-	"github.com/gorun-ml/gorun/worker/internal/gpuhandle"
 )
 
 // A GPU is an open CUDA device. It implements program.Device and optim.Unit. It is not safe for concurrent use.

@@ -4,7 +4,6 @@ package dist
 
 import (
 	"fmt"
-	"math"
 	"os"
 	"sync"
 	"testing"
@@ -15,6 +14,7 @@ import (
 	"gorgonia.org/tensor"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/cuda"
 	"github.com/gorun-ml/gorun/kernels/cuda/cudatest"
@@ -200,7 +200,7 @@ func TestStateStaysOnGPU(t *testing.T) {
 		element, perWeight := float64(dt.Size()), 1.0/(size*steps*width*width)
 		got, want := []float64{float64(up) * perWeight, float64(down) * perWeight}, []float64{element, 4 + element + 2*element/steps}
 		t.Logf("%v: %.2f bytes per weight and step, up and down", dt, got)
-		if !(math.Abs(got[0]-want[0]) < 0.2 && math.Abs(got[1]-want[1]) < 0.2) {
+		if approx.MaxDiff(got, want) > 0.2 {
 			t.Errorf("%v: %.2f bytes per weight and step, want %v", dt, got, want)
 		}
 	}

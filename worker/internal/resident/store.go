@@ -19,9 +19,9 @@ import (
 	"runtime"
 	"sync"
 
+	"github.com/gorun-ml/gorun/internal/compute/gpuhandle"
 	"github.com/gorun-ml/gorun/kernels/cuda"
 	"github.com/gorun-ml/gorun/worker/device"
-	"github.com/gorun-ml/gorun/worker/internal/gpuhandle"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/program"
 )

@@ -76,7 +76,8 @@ go() {
 `
 
 // TestTutorials runs the README's program and each tutorial in an empty directory, and checks
-// the results that the page shows.
+// the results that the page shows. The tutorials run one at a time, because each uses all cores, and so that only the
+// first one compiles the library.
 func TestTutorials(t *testing.T) {
 	for name, tut := range tutorials {
 		t.Run(name, func(t *testing.T) {
@@ -88,8 +89,6 @@ func TestTutorials(t *testing.T) {
 					t.Skip(err)
 				}
 			}
-			t.Parallel()
-
 			script := offlineGo
 			if tut.module {
 				script += "go mod init example.org/tutorial\ngo get github.com/gorun-ml/gorun@latest\n"

@@ -23,11 +23,12 @@ var blasNames = [blasFunctions]string{
 }
 
 // UseBLAS makes streams created after this call use cuBLAS for matrix multiplication. library is the path of the
-// library, or empty for any installed version. If UseBLAS fails, the device keeps using gorun's kernels.
+// library, or empty for any installed version, including one from pip. If UseBLAS fails, the device keeps using
+// gorun's kernels.
 func (d *Device) UseBLAS(library string) error {
 	libraries := []string{library}
 	if library == "" {
-		libraries = []string{"libcublas.so.13", "libcublas.so.12", "libcublas.so.11"}
+		libraries = installedBLAS()
 	}
 	var first error
 	for _, library := range libraries {
@@ -60,10 +61,15 @@ func (b *blas) probe() error {
 //
 //go:uintptrescapes
 func (b *blas) call(f int, arguments ...uintptr) error {
-	if code := int32(invoke(b.symbols[f], arguments...)); code != 0 {
-		return fmt.Errorf("%w: %s returned status %d", ErrLaunch, blasNames[f], code)
+	const allocFailed = 3 // of cublasStatus_t
+	code, kind := int32(invoke(b.symbols[f], arguments...)), ErrLaunch
+	switch code {
+	case 0:
+		return nil
+	case allocFailed:
+		kind = ErrMemory
 	}
-	return nil
+	return fmt.Errorf("%w: %s returned status %d", kind, blasNames[f], code)
 }
 
 // blasHandle holds the cuBLAS state of one stream. The zero value means that the stream does not use cuBLAS.

@@ -23,6 +23,7 @@ type Info struct {
 	Minor   int
 	PCI     string // 0000:3b:00.0
 	Driver  int    // newest CUDA version that the driver supports: 12040 is 12.4
+	UUID    string // in hexadecimal, and different for each MIG instance; "" if the driver doesn't report it
 
 	mode int32 // compute mode, which restricts the processes that may use the device
 }
@@ -67,7 +68,7 @@ func Devices(library string) ([]Info, error) {
 		return nil, err
 	}
 	if count == 0 {
-		return nil, fmt.Errorf("%w: the driver sees no device: check CUDA_VISIBLE_DEVICES", ErrUnavailable)
+		return nil, absent{fmt.Errorf("%w: the driver sees no device: check CUDA_VISIBLE_DEVICES", ErrUnavailable)}
 	}
 	all := make([]Info, count)
 	for i := range all {
@@ -108,6 +109,10 @@ func (d *driver) info(ordinal int) (Info, error) {
 		if err := ask(); err != nil {
 			return i, fmt.Errorf("GPU %d: %w", ordinal, err)
 		}
+	}
+	var uuid [16]byte
+	if d.call(deviceGetUUID, uintptr(unsafe.Pointer(&uuid)), uintptr(handle)) == nil {
+		i.UUID = fmt.Sprintf("%x", uuid)
 	}
 	i.Name, i.PCI = goString(&name[0]), goString(&pci[0])
 	i.Major, i.Minor, i.Driver = int(major), int(minor), int(version)

@@ -59,7 +59,21 @@ const (
 	memcpyDtoDAsync
 	memsetD32Async
 	launchKernel
+	deviceGetUUID
+	memGetGranularity
+	memCreate
+	memRelease
+	memExport
+	memImport
+	memAddressReserve
+	memAddressFree
+	memMap
+	memUnmap
+	memSetAccess
 	functions
+
+	// Training works without this function and those after it, which a library that wraps the driver may lack.
+	firstOptional = deviceGetUUID
 )
 
 var names = [functions]string{
@@ -109,6 +123,17 @@ var names = [functions]string{
 	memcpyDtoDAsync:    "cuMemcpyDtoDAsync_v2",
 	memsetD32Async:     "cuMemsetD32Async",
 	launchKernel:       "cuLaunchKernel",
+	deviceGetUUID:      "cuDeviceGetUuid_v2",
+	memGetGranularity:  "cuMemGetAllocationGranularity",
+	memCreate:          "cuMemCreate",
+	memRelease:         "cuMemRelease",
+	memExport:          "cuMemExportToShareableHandle",
+	memImport:          "cuMemImportFromShareableHandle",
+	memAddressReserve:  "cuMemAddressReserve",
+	memAddressFree:     "cuMemAddressFree",
+	memMap:             "cuMemMap",
+	memUnmap:           "cuMemUnmap",
+	memSetAccess:       "cuMemSetAccess",
 }
 
 // systemLibrary is the name under which the driver is installed.
@@ -120,8 +145,14 @@ func open(library string) (*driver, error) {
 		library = systemLibrary
 	}
 	d := new(driver)
-	if err := load(library, names[:], d.symbols[:]); err != nil {
+	if err := load(library, names[:firstOptional], d.symbols[:]); err != nil {
+		if !Supported || library == systemLibrary && strings.Contains(err.Error(), systemLibrary+": cannot open shared object file: No such") {
+			err = absent{err}
+		}
 		return nil, fmt.Errorf("%w: NVIDIA's driver can't be used: %w", ErrUnavailable, err)
+	}
+	for f := firstOptional; f < functions; f++ {
+		_ = load(library, names[f:f+1], d.symbols[f:]) // call reports a missing function
 	}
 	if err := d.call(initialize, 0); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
@@ -141,6 +172,9 @@ func open(library string) (*driver, error) {
 //
 //go:uintptrescapes
 func (d *driver) call(f function, arguments ...uintptr) error {
+	if d.symbols[f] == 0 {
+		return fmt.Errorf("the driver has no %s", names[f])
+	}
 	if code := int32(invoke(d.symbols[f], arguments...)); code != 0 {
 		return d.status(f, int(code))
 	}

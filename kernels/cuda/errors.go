@@ -3,11 +3,13 @@ package cuda
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 )
 
 // Errors that callers can test for with errors.Is.
 var (
 	// ErrUnavailable means that this build or machine has no usable GPU. The caller can continue without one.
+	// If no GPU or driver is there at all, rather than a broken one, the error also matches fs.ErrNotExist.
 	ErrUnavailable = errors.New("no GPU")
 	// ErrMemory means that the device is out of memory. The device remains usable.
 	ErrMemory = errors.New("out of GPU memory")
@@ -17,6 +19,11 @@ var (
 	// ErrLost means that the device has stopped responding.
 	ErrLost = errors.New("GPU lost")
 )
+
+// absent marks the error of a build or a machine that has no driver or no GPU.
+type absent struct{ error }
+
+func (a absent) Unwrap() []error { return []error{a.error, fs.ErrNotExist} }
 
 // A Status is an error code from the driver.
 type Status struct {
@@ -36,7 +43,9 @@ func (s *Status) Is(target error) bool {
 		return target == ErrLaunch
 	case 101, 201, 214, 220, 226, 709, 999: // invalid, ECC, NVLink, contained, unknown
 		return target == ErrLost
-	case 3, 34, 35, 36, 46, 100, 803, 804: // not initialized, stub library, driver mismatch, device busy, no device
+	case 100: // no device
+		return target == ErrUnavailable || target == fs.ErrNotExist
+	case 3, 34, 35, 36, 46, 803, 804: // not initialized, stub library, driver mismatch, device busy
 		return target == ErrUnavailable
 	}
 	return false

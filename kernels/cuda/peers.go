@@ -8,12 +8,14 @@ import (
 // MostPeers is the maximum number of ranks on a host that can sum their device buffers directly.
 const MostPeers = 8
 
-// A Key is a CUDA IPC handle. It lets another process on the host open device memory.
+// A Key lets another process on the host open device memory.
 type Key [64]byte
 
 // Key returns the IPC handle for a whole allocation from Alloc. Other processes must close the memory before it is
 // freed. Devices allocate in units of 2 MiB, so a smaller allocation may share a unit with other memory, which is
 // then exposed too.
+//
+// Deprecated: If this process dies, the others may lose everything on their devices. Use [Device.AllocShared].
 func (d *Device) Key(p Pointer) (k Key, err error) {
 	if err := d.call(ipcGetMemHandle, uintptr(unsafe.Pointer(&k)), uintptr(p)); err != nil {
 		return k, fmt.Errorf("share memory with other processes: %w", err)
@@ -22,6 +24,8 @@ func (d *Device) Key(p Pointer) (k Key, err error) {
 }
 
 // OpenPeer maps another process's memory. It must be on this device or on one with peer access to it.
+//
+// Deprecated: Use [Device.OpenShared]; see [Device.Key].
 func (d *Device) OpenPeer(k Key) (p Pointer, err error) {
 	const reachDevices = 1
 	w := *(*[len(k) / 8]uintptr)(unsafe.Pointer(&k))

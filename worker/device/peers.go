@@ -7,8 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels/cuda"
 )
 
-// A Key is the CUDA IPC handle with which other ranks on the same host open the GPU memory that GPU.Expose
-// allocated.
+// A Key lets other ranks on the same host open the GPU memory that GPU.Expose allocated.
 type Key = cuda.Key
 
 // MostPeers is the maximum number of ranks on a host that can all-reduce directly between their GPUs.
@@ -24,14 +23,14 @@ type peers struct {
 	own    cuda.Pointer
 	bytes  int
 	rank   int
-	places []cuda.Pointer // each rank's exposed memory
-	former []cuda.Pointer // earlier values of own, which peers may keep open until the next Meet
+	places []cuda.Pointer       // each rank's exposed memory
+	mapped []*cuda.SharedMemory // the memory behind places, which stays valid if a rank dies
 	shares []share
 	sums   block // staging for this rank's reduced shares, to and from the host
 }
 
 // Expose is like [GPU.Hold], but allocates the arrays' GPU buffers in memory that the GPUs of other ranks on this
-// host can access. It returns the CUDA IPC handle that those ranks pass to [GPU.Meet]. All ranks must pass arrays
+// host can access. It returns the key that those ranks pass to [GPU.Meet]. All ranks must pass arrays
 // of the same lengths in the same order.
 func (g *GPU) Expose(arrays [][]byte) (key Key, err error) {
 	leave, err := g.enter()
@@ -39,28 +38,27 @@ func (g *GPU) Expose(arrays [][]byte) (key Key, err error) {
 		return key, err
 	}
 	defer leave()
-	const piece = 2 << 20 // a smaller allocation would share its IPC mapping with unrelated memory
 	var b block
 	for _, x := range arrays {
 		b.add(len(x) / 4)
 	}
 	p := &g.peers
 	p.bytes = 4 * b.size
-	if p.own, err = g.device.Alloc((p.bytes + piece - 1) / piece * piece); err != nil {
+	memory, key, err := g.device.AllocShared(p.bytes)
+	if err != nil {
 		return key, g.wrap(err)
 	}
+	p.own, p.mapped = memory.Pointer, append(p.mapped, memory)
 	b = block{}
 	for _, x := range arrays {
 		g.mirrors.insert(mirror{host: uintptr(unsafe.Pointer(&x[0])), bytes: len(x), at: p.own.At(b.add(len(x) / 4)), exposed: true})
 	}
 	g.version++
-	key, err = g.device.Key(p.own)
-	return key, g.wrap(err)
+	return key, nil
 }
 
 // Meet opens the GPU memory that the other ranks on this host have allocated with Expose. The slice keys holds each
-// rank's key, and rank is this rank's index in it. Meet also frees the memory that this rank exposed before its
-// last call of Part. Every peer must therefore have closed that older memory or left the job.
+// rank's key, and rank is this rank's index in it.
 func (g *GPU) Meet(rank int, keys []Key) error {
 	leave, err := g.enter()
 	if err != nil {
@@ -68,17 +66,19 @@ func (g *GPU) Meet(rank int, keys []Key) error {
 	}
 	defer leave()
 	p := &g.peers
-	for _, former := range p.former {
-		err = errors.Join(err, g.device.Free(former))
-	}
-	p.rank, p.former, p.places = rank, nil, make([]cuda.Pointer, len(keys))
+	p.rank, p.places = rank, make([]cuda.Pointer, len(keys))
 	p.places[rank] = p.own
 	for i, key := range keys {
-		if i != rank && err == nil {
-			p.places[i], err = g.device.OpenPeer(key)
+		if i == rank {
+			continue
 		}
+		memory, err := g.device.OpenShared(key)
+		if err != nil {
+			return g.wrap(err)
+		}
+		p.places[i], p.mapped = memory.Pointer, append(p.mapped, memory)
 	}
-	return g.wrap(err)
+	return nil
 }
 
 // Sum all-reduces the arrays passed to Expose directly between the GPUs of this host, and waits for this rank's
@@ -105,16 +105,11 @@ func (g *GPU) Part() error {
 	}
 	defer leave()
 	p := &g.peers
-	for i, at := range p.places {
-		if i != p.rank && at != 0 {
-			err = errors.Join(err, g.device.ClosePeer(at))
-		}
-	}
-	if p.own != 0 {
-		p.former = append(p.former, p.own)
+	for _, memory := range p.mapped {
+		err = errors.Join(err, memory.Close())
 	}
 	err = errors.Join(err, p.sums.free(g.device))
-	p.own, p.places, p.shares = 0, nil, nil
+	p.own, p.places, p.mapped, p.shares = 0, nil, nil, nil
 	g.mirrors = g.mirrors.hidden()
 	g.version++
 	return g.wrap(err)

@@ -79,6 +79,7 @@ var entries = []string{
 	"internal/ml/settings/settingstest/settingstest.go",
 	"internal/platform/environment.go",
 	"internal/storage/mirror/environment.go",
+	"kernels/cuda/environment.go",
 	"learn/table/environment.go",
 	"worker/data/images/environment.go",
 	"worker/dist/job.go",

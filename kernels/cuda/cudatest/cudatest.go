@@ -4,7 +4,10 @@
 // The fake driver exposes the same mistakes as a real device. The host cannot access device memory, and allocations
 // have guard regions that kernels cannot access either. Memory holds NaN until it is written. Streams run
 // concurrently and with arbitrary delays. Graphs run in any order that their events allow, blocks run forward or
-// backward, and warps may run ahead of each other.
+// backward, and warps may run ahead of each other. A context fails for good if the owner of IPC memory that it has
+// opened dies.
+//
+// The UUIDs of the devices depend on TMPDIR, so a test that sets it has GPUs that no other test's ranks claim.
 //
 // The environment variable FAKE_CUDA configures the driver, for example "devices=2 memory=1000000 lose=70". The
 // library's function fakeObey changes the settings later. They are:
@@ -14,6 +17,8 @@
 //   - lose: the call from which the devices stop responding
 //   - driver: the supported CUDA version
 //   - mode: the compute mode
+//   - init: the error with which the driver fails to start
+//   - faulty, busy: bit masks of the devices that can't be opened, and of those that another program uses
 //   - strangers, unmapped: processes cannot open each other's memory
 //   - iommu: opening another process's memory yields the wrong memory
 package cudatest

@@ -1,5 +1,6 @@
 // The functions of NVIDIA's driver that package cuda calls, without a device. Their results
 // are CUresult's numbers. What they are given is checked, as far as a device would mind.
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -27,6 +28,7 @@ enum {
 	invalidDevice = 101,
 	invalidContext = 201,
 	mapFailed = 205,
+	eccUncorrectable = 214,
 	peerUnsupported = 217,
 	invalidPTX = 218,
 	invalidHandle = 400,
@@ -52,6 +54,9 @@ struct Orders {
 	long unmapped = 0;  // whether opening it fails to map it
 	long iommu = 0;     // whether what is opened is other memory
 	long mode = 0;      // the compute mode: 2 and 3 refuse this process
+	long init = 0;      // the error that cuInit returns
+	long faulty = 0;    // a bit for each device that can't be opened
+	long busy = 0;      // a bit for each device of which another program uses half
 } orders;
 
 std::atomic<long> launches, calls, handles, uploaded, downloaded;
@@ -72,7 +77,7 @@ void obey(const char *text) {
 	launches = calls = 0;
 	for (auto &d : devices)
 		d->error = 0;
-	const std::pair<const char *, long *> known[] = {{"devices", &orders.devices}, {"memory", &orders.memory}, {"delay", &orders.delay}, {"launch", &orders.launch}, {"lose", &orders.lose}, {"driver", &orders.driver}, {"strangers", &orders.strangers}, {"unmapped", &orders.unmapped}, {"iommu", &orders.iommu}, {"mode", &orders.mode}};
+	const std::pair<const char *, long *> known[] = {{"devices", &orders.devices}, {"memory", &orders.memory}, {"delay", &orders.delay}, {"launch", &orders.launch}, {"lose", &orders.lose}, {"driver", &orders.driver}, {"strangers", &orders.strangers}, {"unmapped", &orders.unmapped}, {"iommu", &orders.iommu}, {"mode", &orders.mode}, {"init", &orders.init}, {"faulty", &orders.faulty}, {"busy", &orders.busy}};
 	std::string rest = text ? text : "";
 	while (!rest.empty()) {
 		size_t end = std::min(rest.find(' '), rest.size());
@@ -103,6 +108,8 @@ int answer() {
 int ready() {
 	if (int lost = answer())
 		return lost;
+	if (current && current->memory.lenderDied()) // CUDA leaves this undefined, so assume the worst
+		current->error = illegalAddress;
 	return current ? current->error.load() : invalidContext;
 }
 
@@ -157,7 +164,7 @@ API cuInit(unsigned) {
 			devices.emplace_back(new Device(i, orders.memory));
 		catchFaults();
 	});
-	return success;
+	return orders.init;
 }
 
 API cuDriverGetVersion(int *version) {
@@ -171,6 +178,7 @@ API cuGetErrorString(int code, const char **text) {
 		{outOfMemory, "out of memory"},
 		{deviceUnavailable, "CUDA-capable device(s) is/are busy or unavailable"},
 		{mapFailed, "mapping of buffer object failed"},
+		{eccUncorrectable, "uncorrectable ECC error encountered"},
 		{invalidDevice, "invalid device ordinal"},
 		{invalidContext, "invalid device context"},
 		{peerUnsupported, "peer access is not supported between these two devices"},
@@ -211,6 +219,12 @@ API cuDeviceGetPCIBusId(char *name, int n, int device) {
 	return success;
 }
 
+API cuDeviceGetUuid_v2(void *uuid, int device) {
+	const uint64_t parts[] = {std::hash<std::string>()(getenv("TMPDIR") ?: ""), (uint64_t)device};
+	memcpy(uuid, parts, sizeof parts);
+	return success;
+}
+
 API cuDeviceTotalMem_v2(size_t *bytes, int device) {
 	*bytes = devices[device]->memory.capacity;
 	return success;
@@ -225,6 +239,8 @@ API cuDevicePrimaryCtxRetain(Device **context, int device) {
 	CHECK(answer());
 	if (orders.mode)
 		return deviceUnavailable;
+	if (orders.faulty >> device & 1)
+		return eccUncorrectable;
 	*context = devices[device].get();
 	handles++;
 	return success;
@@ -299,6 +315,8 @@ API cuMemGetInfo_v2(size_t *free, size_t *total) {
 	CHECK(ready());
 	*total = current->memory.capacity;
 	*free = *total - current->memory.used;
+	if (orders.busy >> current->number & 1)
+		*free /= 2;
 	return success;
 }
 
@@ -349,6 +367,111 @@ API cuIpcOpenMemHandle_v2(uint64_t *p, Key key, unsigned flags) {
 API cuIpcCloseMemHandle(uint64_t p) {
 	CHECK(idle());
 	return current->memory.release(p) ? success : invalidValue;
+}
+
+// An Allocation of the virtual memory management API is a memory file. Like the real one, it lasts as long as any
+// process has a handle, a descriptor or a mapping of it.
+struct Allocation {
+	int file;
+	bool imported;
+};
+
+static const size_t granularity = 2 << 20;
+
+// shareable reports whether a CUmemAllocationProp asks for memory on this device that can have a file descriptor.
+static bool shareable(const int *prop) { return prop[0] == 1 && prop[1] == 1 && prop[2] == 1 && prop[3] == current->number; }
+
+static int fileOfNaN(size_t bytes) {
+	int file = memfd_create("allocation", MFD_CLOEXEC);
+	const std::string unit(granularity, '\xFF');
+	for (size_t at = 0; at < bytes; at += granularity)
+		if (write(file, unit.data(), granularity) != (ssize_t)granularity)
+			abort();
+	return file;
+}
+
+API cuMemGetAllocationGranularity(size_t *bytes, const int *prop, int) {
+	CHECK(idle());
+	*bytes = granularity;
+	return shareable(prop) ? success : invalidValue;
+}
+
+API cuMemCreate(Allocation **a, size_t bytes, const int *prop, unsigned long long flags) {
+	CHECK(idle());
+	if (!bytes || bytes % granularity || flags || !shareable(prop))
+		return invalidValue;
+	if (current->memory.used + bytes > current->memory.capacity)
+		return outOfMemory;
+	*a = new Allocation{fileOfNaN(bytes), false};
+	handles++;
+	return success;
+}
+
+API cuMemRelease(Allocation *a) {
+	close(a->file);
+	delete a;
+	handles--;
+	return ready();
+}
+
+API cuMemExportToShareableHandle(int *file, Allocation *a, int type, unsigned long long flags) {
+	CHECK(idle());
+	if (type != 1 || flags)
+		return invalidValue;
+	*file = fcntl(a->file, F_DUPFD_CLOEXEC, 0);
+	return success;
+}
+
+API cuMemImportFromShareableHandle(Allocation **a, intptr_t file, int type) {
+	CHECK(idle());
+	if (type != 1)
+		return invalidValue;
+	if (orders.strangers)
+		return peerUnsupported;
+	*a = new Allocation{orders.iommu ? fileOfNaN(lseek(file, 0, SEEK_END)) : fcntl(file, F_DUPFD_CLOEXEC, 0), true};
+	handles++;
+	return success;
+}
+
+API cuMemAddressReserve(uint64_t *p, size_t bytes, size_t, uint64_t, unsigned long long flags) {
+	CHECK(idle());
+	if (!bytes || bytes % granularity || flags)
+		return invalidValue;
+	*p = current->memory.reserve(bytes);
+	return *p ? success : outOfMemory;
+}
+
+API cuMemAddressFree(uint64_t p, size_t bytes) {
+	CHECK(idle());
+	return current->memory.fits(p, bytes) && current->memory.release(p) ? success : invalidValue;
+}
+
+API cuMemMap(uint64_t p, size_t bytes, size_t offset, Allocation *a, unsigned long long flags) {
+	CHECK(idle());
+	if (offset || flags || !current->memory.fits(p, bytes) || (off_t)bytes != lseek(a->file, 0, SEEK_END))
+		return invalidValue;
+	if (orders.unmapped && a->imported)
+		return mapFailed;
+	mmap(current->memory.real(p), bytes, PROT_NONE, MAP_SHARED | MAP_FIXED, a->file, 0);
+	handles++;
+	return success;
+}
+
+API cuMemSetAccess(uint64_t p, size_t bytes, const int *access, size_t count) {
+	CHECK(idle());
+	if (count != 1 || access[0] != 1 || access[1] != current->number || access[2] != 3 || !current->memory.fits(p, bytes))
+		return invalidValue;
+	mprotect(current->memory.real(p), bytes, PROT_READ | PROT_WRITE);
+	return success;
+}
+
+API cuMemUnmap(uint64_t p, size_t bytes) {
+	CHECK(idle());
+	if (!current->memory.fits(p, bytes))
+		return invalidValue;
+	mprotect(current->memory.real(p), bytes, PROT_NONE);
+	handles--;
+	return success;
 }
 
 API cuMemHostAlloc(void **p, size_t bytes, unsigned) {

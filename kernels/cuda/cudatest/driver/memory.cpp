@@ -75,7 +75,26 @@ uint64_t Memory::borrow(const Loan &of) {
 	mmap(real(at), pages, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED, lent, first);
 	close(lent);
 	all[at + of.from - first] = {of.bytes, pages, true};
+	lenders[at + of.from - first] = name;
 	return at + of.from - first;
+}
+
+bool Memory::lenderDied() {
+	std::lock_guard<std::mutex> lock(mutex);
+	for (auto &[p, name] : lenders)
+		if (access(name.c_str(), F_OK)) {
+			lenders.clear();
+			return true;
+		}
+	return false;
+}
+
+uint64_t Memory::reserve(size_t bytes) {
+	std::lock_guard<std::mutex> lock(mutex);
+	uint64_t at = place(bytes);
+	if (at)
+		all[at] = {bytes, bytes, true};
+	return at;
 }
 
 bool Memory::release(uint64_t p) {
@@ -93,6 +112,7 @@ bool Memory::release(uint64_t p) {
 		used -= pages;
 	}
 	all.erase(found);
+	lenders.erase(p);
 	return true;
 }
 

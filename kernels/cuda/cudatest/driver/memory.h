@@ -4,6 +4,7 @@
 
 #include <map>
 #include <mutex>
+#include <string>
 
 #include "race.h"
 
@@ -28,6 +29,9 @@ class Memory {
 	};
 	bool lend(uint64_t p, Loan *to);
 	uint64_t borrow(const Loan &of); // 0 where it is gone
+	// lenderDied reports, once, that the owner of a borrowed allocation has ended.
+	bool lenderDied();
+	uint64_t reserve(size_t bytes); // addresses without memory; 0 where there is no room
 	size_t capacity, used = 0;
 	size_t count() { return all.size(); }
 	Cells cells; // of the numbers
@@ -43,6 +47,7 @@ class Memory {
 	size_t reserved;
 	size_t cellBytes() const { return reserved / sizeof(float) * sizeof(Cell); }
 	std::map<uint64_t, Piece> all; // by pointer
+	std::map<uint64_t, std::string> lenders; // a file that exists while the owner lives, by pointer
 	std::mutex mutex;
 };
 

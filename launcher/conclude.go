@@ -67,7 +67,7 @@ func (l *launch) conclude(v job.Verdict, refused error) int {
 		logRefusal(log, refused, v.Status)
 	case v.OK && (l.Quiet || l.Own && !v.MaxStepsReached): // gorun's built-in programs print their own results
 	case v.OK && v.Summary != "":
-		log.Info().Str(logs.Kind, logs.Result).Int("status", v.Status).Uint64("generation", v.Generations).Int("step", v.Steps).Msg(v.Summary)
+		log.Info().Str(logs.Kind, logs.Result).Int("status", v.Status).Uint64("generation", v.Generations).Int("step", v.Steps).Msg(v.Line())
 	case v.OK && l.style().ForMachines() && !l.Detach: // on a terminal, the exit is obvious
 		log.Info().Str(logs.Kind, logs.Result).Int("status", v.Status).Msg("job " + v.Job + " has finished")
 	case !v.OK:

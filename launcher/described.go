@@ -46,7 +46,7 @@ func (l *launch) described(started time.Time) view.Run {
 		{"scale-batch", "true", l.ScaleBatch},
 		{"deterministic", "true", l.Deterministic},
 		{"algorithm", l.Algorithm, l.Algorithm != ""},
-		{"device", l.Device, l.Device != ""},
+		{"device", l.device(), l.Device != "" || l.RequireGPU},
 		{"threads", strconv.Itoa(l.Threads), l.Threads > 0},
 		{"on-nan", l.Guards.OnNaN, l.Guards.OnNaN != "" && l.Guards.OnNaN != control.OnNaNStop},
 	} {

@@ -1,6 +1,7 @@
 package launcher
 
 import (
+	"cmp"
 	"net"
 	"os"
 	"os/exec"
@@ -79,7 +80,8 @@ type Options struct {
 	Backend        string       // torch.distributed backend of a Python script, one of Backends; "" if not given
 	Encrypt        bool         // encrypt TCP traffic between ranks
 	Deterministic  bool         // don't base any choice on measured communication costs
-	Device         string       // compute device, one of control.Devices; "" means auto
+	Device         string       // compute device, one of control.Devices; "" means cpu, or cuda with RequireGPU
+	RequireGPU     bool         `json:",omitempty"` // a rank that would train on the CPU fails the job
 	Threads        int          // per rank; 0 means a host's cores divided by its ranks
 	Profile        bool         // ranks time their operators
 	ScaleBatch     bool         // the program's batch size and learning rate are those of a single rank
@@ -269,6 +271,9 @@ func (o *Options) check() error {
 		return refuse("--backend %s: want one of %s", o.Backend, strings.Join(Backends(), ", "))
 	case !isDevice(o.Device):
 		return refuse("--device %s: want one of %s", o.Device, strings.Join(control.Devices(), ", "))
+	case o.RequireGPU && o.Device == control.DeviceCPU:
+		_, err := control.RequireGPU(o.Device)
+		return refuse("%v", err)
 	case control.CheckThreads(o.Threads) != nil:
 		return refuse("--threads %d: %v", o.Threads, control.CheckThreads(o.Threads))
 	case o.Detach && o.Output != "":
@@ -359,7 +364,13 @@ func (o *Options) Inherit(lookup func(string) (string, bool)) error {
 	for _, v := range []struct {
 		name string
 		on   *bool
-	}{{"GORUN_DETERMINISTIC", &o.Deterministic}, {"GORUN_ENCRYPT", &o.Encrypt}, {"GORUN_PROFILE", &o.Profile}, {"GORUN_SCALE_BATCH", &o.ScaleBatch}} {
+	}{
+		{"GORUN_DETERMINISTIC", &o.Deterministic},
+		{"GORUN_ENCRYPT", &o.Encrypt},
+		{"GORUN_PROFILE", &o.Profile},
+		{"GORUN_SCALE_BATCH", &o.ScaleBatch},
+		{control.RequireGPUVariable, &o.RequireGPU},
+	} {
 		text, _ := lookup(v.name)
 		if text == "" {
 			continue
@@ -371,6 +382,14 @@ func (o *Options) Inherit(lookup func(string) (string, bool)) error {
 		*v.on = *v.on || on
 	}
 	return nil
+}
+
+// device returns the value of --device for the ranks.
+func (o *Options) device() string {
+	if device, err := control.RequireGPU(o.Device); o.RequireGPU && err == nil {
+		return device
+	}
+	return cmp.Or(o.Device, control.DeviceDefault)
 }
 
 func isDevice(text string) bool {

@@ -37,8 +37,11 @@ func (l *launch) order(a job.Start) (process.Spec, error) {
 	own := slices.Concat(env.Environ(), l.network(), l.torchrunVariables(a, port), l.scriptVariables(a.Spare), l.tfConfig(a, port))
 	own = append(own,
 		"GORUN_PROFILE="+strconv.FormatBool(l.Profile),
-		"GORUN_DEVICE="+cmp.Or(l.Device, control.DeviceDefault),
+		"GORUN_DEVICE="+l.device(),
 		"GORUN_SCALE_BATCH="+strconv.FormatBool(l.ScaleBatch))
+	if l.RequireGPU {
+		own = append(own, control.RequireGPUVariable+"=true")
+	}
 	if l.Threads > 0 {
 		own = append(own, control.ThreadsVariable+"="+strconv.Itoa(l.Threads))
 	}

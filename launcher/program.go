@@ -48,7 +48,7 @@ func (l *launch) build(folder string, signals <-chan os.Signal) (build.Binary, e
 		to = journal.NewSink(l.Stderr)
 		to.Terminal = to.Terminal && !l.style().ForMachines()
 	}
-	gpu := build.ForGPU(l.Device, runtime.GOOS, runtime.GOARCH, machine.HasDriver(l.Environ))
+	gpu := build.ForGPU(l.device(), runtime.GOOS, runtime.GOARCH, machine.HasDriver(l.Environ))
 	b, err := build.Program(ctx, l.Program, folder, gpu, to)
 	if stopped := done(); stopped != nil {
 		err = stopped

@@ -1,26 +1,23 @@
 package worker
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"runtime"
+	"io/fs"
 	"slices"
 
+	"github.com/gorun-ml/gorun/internal/compute/gpuhandle"
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/rendezvous"
-	"github.com/gorun-ml/gorun/internal/sys/cgroup"
-	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels/cuda"
 	"github.com/gorun-ml/gorun/kernels/optim"
 	"github.com/gorun-ml/gorun/worker/device"
 	"github.com/gorun-ml/gorun/worker/internal/gradsync"
+	"github.com/gorun-ml/gorun/worker/internal/rankgpu"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// openDevice opens this rank's GPU, if one was requested, and makes the model compile for it.
+// openDevice opens a GPU if one was requested. The process doesn't use it before claimDevice.
 func (p *process) openDevice(st *State) error {
 	m, portable := st.Model.(DeviceModel)
 	if st.BFloat16 {
@@ -35,48 +32,80 @@ func (p *process) openDevice(st *State) error {
 	switch {
 	case (st.ShareState || st.partitioned()) && required:
 		return incompatible(st.distribution(), "--device cuda")
+	case st.Model == nil, !required && !p.hasGPU():
+		return nil
 	case st.ShareState || st.partitioned():
-		return nil
-	case st.Model == nil:
-		return nil
+		return p.fallBackToCPU(st.distribution() + " cannot run on a GPU")
 	case !portable && required:
 		return BadInput(fmt.Errorf("--device cuda: %T cannot run on a GPU: remove --device (or GORUN_DEVICE)", st.Model))
 	case !portable:
+		return p.fallBackToCPU(fmt.Sprintf("%T cannot run on a GPU", st.Model))
+	}
+	gpu, err := p.assignment.Prepare(p.device)
+	p.unclaimed = gpu != nil
+	return p.handleOpenError(err)
+}
+
+// claimDevice allocates a GPU to a process that has become a rank, and makes the model compile for it.
+func (p *process) claimDevice(st *State) (err error) {
+	if !p.unclaimed {
 		return nil
 	}
-	gpu, err := p.openGPU()
-	if gpu == nil {
-		return err
+	p.unclaimed = false
+	if p.gpu, err = p.assignment.Claim(p.device); err != nil {
+		return p.handleOpenError(err)
 	}
-	gpu.Round(st.rounding())
-	p.gpu = gpu
+	p.gpu.Round(st.rounding())
 	if st.needsCPU() {
 		return nil
 	}
-	return m.ComputeOn(gpu)
+	return st.Model.(DeviceModel).ComputeOn(p.gpu)
 }
 
-// openGPU opens the GPU that --device assigns to this rank. It returns nil if the rank computes on the CPU.
-func (p *process) openGPU() (*device.GPU, error) {
-	if p.device.Kind == control.DeviceCPU || p.device.Kind == "" {
-		return nil, nil
+// hasGPU reports whether a GPU was requested and the host has one, even a broken one.
+func (p *process) hasGPU() bool {
+	if !p.device.WantsGPU() {
+		return false
 	}
-	required, found := p.device.Kind == control.DeviceCUDA, false
-	gpu, err := device.Open(p.driver, func(gpus int) (number int, err error) {
-		found = true
-		number, p.sharing, err = p.device.Choose(gpus)
-		return number, err
-	})
+	_, err := cuda.Devices(p.assignment.Driver)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// handleOpenError decides what follows if no GPU could be opened. It returns nil if the rank may use the CPU.
+func (p *process) handleOpenError(err error) error {
+	required := p.device.Kind == control.DeviceCUDA
 	switch {
 	case err != nil && required && !device.Gone(err):
-		return nil, BadInput(fmt.Errorf("--device cuda: %w", err))
+		return BadInput(fmt.Errorf("--device cuda: %w", adviseOnGPUMemory(err)))
 	case errors.Is(err, device.ErrNone) && !required:
-		if found { // the driver lists a GPU, but this rank cannot use it
-			p.job.Say(context.Background(), fmt.Sprintf("note: a rank on %s trains on the CPU: %v", p.self.Host, err)) // best effort
-		}
-		return nil, nil
+		return p.fallBackToCPU(fmt.Sprintf("a rank on %s trains on the CPU: %v", p.self.Host, err))
 	}
-	return gpu, err
+	return adviseOnGPUMemory(err)
+}
+
+// adviseOnGPUMemory adds the remedies to err if a GPU has run out of memory.
+func adviseOnGPUMemory(err error) error {
+	if !errors.Is(err, cuda.ErrMemory) {
+		return err
+	}
+	return fmt.Errorf("%w: use a smaller batch or gradient accumulation, or check with nvidia-smi what else is using the GPU", err)
+}
+
+// gpuAccess returns the GPU interface for a loop that has no Model.
+func (p *process) gpuAccess() rankgpu.Access {
+	required := p.device.Kind == control.DeviceCUDA
+	open := func(awaitRank func()) (*device.GPU, error) {
+		if !required && !p.hasGPU() {
+			return nil, nil
+		}
+		gpu, err := p.assignment.Prepare(p.device)
+		if err == nil {
+			awaitRank()
+			gpu, err = p.assignment.Claim(p.device)
+		}
+		return gpu, p.handleOpenError(err)
+	}
+	return rankgpu.Access{Required: required, Open: open, FallBack: p.fallBackToCPU}
 }
 
 // needsCPU reports whether the model must stay on the CPU. This is the case if the model has sparse embedding
@@ -107,10 +136,14 @@ func (st *State) cpuDevice() program.Device { return program.CPU{BFloat16: st.BF
 
 // closeDevice moves the model back to the CPU and releases the GPU.
 func (p *process) closeDevice(st *State) error {
+	if p.unclaimed {
+		p.unclaimed = false
+		return p.assignment.Close()
+	}
 	if p.gpu == nil {
 		return nil
 	}
-	err := errors.Join(p.placeState(st, false), st.Model.(DeviceModel).ComputeOn(st.cpuDevice()), p.gpu.Close())
+	err := errors.Join(p.placeState(st, false), st.Model.(DeviceModel).ComputeOn(st.cpuDevice()), p.assignment.Close())
 	p.gpu = nil
 	return err
 }
@@ -142,23 +175,33 @@ func (s *Session) placeState() error {
 	if p.gpu == nil {
 		return nil
 	}
-	onGPU := s.Device() != control.DeviceCPU
+	if s.Device() == control.DeviceCPU {
+		s.st.noticed = s.st.noticed || !s.st.needsCPU() // the reason is the model's notice
+		return errors.Join(p.fallBackToCPU(s.st.fallbackReason()), p.placeState(s.st, false))
+	}
+	if s.gen.ID == 1 {
+		s.describeGPU()
+	}
+	return p.placeState(s.st, true)
+}
+
+// describeGPU logs the GPU that the model runs on, and what keeps it from its full speed.
+func (s *Session) describeGPU() {
+	if gpuhandle.UsesBLAS(s.p.gpu) {
+		s.Log("note: training on %v, with cuBLAS", s.p.gpu)
+	} else {
+		s.Log("note: training on %v, without cuBLAS", s.p.gpu)
+	}
+	if s.st.rounding() == cuda.Exact {
+		s.Log("note: the tensor cores are unused: set State.TF32 or State.BFloat16 to use them")
+	}
+	const copies = "so each step copies the gradients to the CPU for the update, and the weights back"
 	switch {
-	case s.gen.ID > 1:
-	case s.st.needsCPU() && s.st.sharded():
-		s.Log("note: the whole step runs on the CPU, because ShardOptimizer cannot update embedding rows on the GPU")
-	case s.st.needsCPU():
-		s.Log("note: the whole step runs on the CPU, because %T cannot update embedding rows on the GPU", s.st.Optimizer)
-	case !onGPU:
-	case p.sharing > 1:
-		s.Log("note: %d ranks on this host share %v: they take turns computing, and each keeps its own copy of the model on it", p.sharing, p.gpu)
-	default:
-		s.Log("note: training on %v", p.gpu)
+	case tensor.MatricesOf(s.st.Optimizer) != nil:
+		s.Log("note: Muon has no GPU kernels, %s", copies)
+	case !s.st.updatesOnGPU():
+		s.Log("note: the optimizer cannot run on the GPU, %s", copies)
 	}
-	if onGPU && s.gen.ID == 1 && tensor.MatricesOf(s.st.Optimizer) != nil {
-		s.Log("note: Muon has no GPU kernels, so each step copies the gradients to the CPU for the update, and the weights back")
-	}
-	return p.placeState(s.st, onGPU)
 }
 
 // newPlacement allocates the trained state on the GPU. If the optimizer cannot run there, it returns nil: the
@@ -173,94 +216,4 @@ func newPlacement(gpu *device.GPU, st *State) (*gradsync.Placement, error) {
 		st.Optimizer.(DeviceOptimizer).RunOn(gpu)
 	}
 	return p, err
-}
-
-// usableCPUs returns the number of CPUs available to this process, ignoring GOMAXPROCS. It respects container
-// limits.
-func usableCPUs() int {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
-	runtime.SetDefaultGOMAXPROCS()
-	return runtime.GOMAXPROCS(0)
-}
-
-// computeCores is like usableCPUs, but returns 1 for a container that is limited to one CPU, where Go's default is 2.
-func computeCores() int {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
-	runtime.SetDefaultGOMAXPROCS()
-	return cgroup.Processors()
-}
-
-// threadLimits holds the settings and the core count that determine how many compute threads a rank uses.
-type threadLimits struct {
-	asked int // --threads; 0 for the default
-	procs int // GOMAXPROCS, if the environment sets it
-	cores int
-	grant control.CoreGrant
-}
-
-// perRank returns the number of threads for each of a host's ranks.
-func (l threadLimits) perRank(ranks int) int {
-	share := l.grant.Threads(l.cores, ranks)
-	return cmp.Or(l.asked, min(share, cmp.Or(l.procs, share)))
-}
-
-// useCores sets this process's number of compute threads and, if p.share is set, GOMAXPROCS. By default, the host's
-// cores are divided evenly among the given number of ranks.
-func (p *process) useCores(ranks int) {
-	if p.threads.cores > 0 {
-		parallel.SetThreads(p.threads.perRank(ranks))
-	}
-	if p.share {
-		runtime.GOMAXPROCS(p.procs(ranks))
-	}
-}
-
-// reserveProcForNetwork raises GOMAXPROCS above the number of compute threads, so that a program's own loop can
-// all-reduce while all of them are busy. Session.limitProcs does the same for Train.
-func (p *process) reserveProcForNetwork() {
-	if p.share {
-		runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), parallel.Threads()+1))
-	}
-}
-
-// procs returns the GOMAXPROCS value for one of the given number of ranks that share a host's cores. The minimum is
-// 2, because with one thread, incoming network messages would not be read while the model computes.
-func (p *process) procs(ranks int) int {
-	return max(2, p.threads.grant.Threads(p.cores, ranks), p.threads.asked)
-}
-
-// onHost returns how many of the job's members (ranks) run on the given host.
-func onHost(members []rendezvous.Member, host string) int {
-	n := 0
-	for _, m := range members {
-		if m.Host == host {
-			n++
-		}
-	}
-	return n
-}
-
-// maxReadFraction is the largest fraction of its time that a rank may spend prefetching data and still run with a
-// GOMAXPROCS of 1 (see limitProcs). With that setting, waiting for a file stalls the whole process.
-const maxReadFraction = 0.1
-
-// limitProcs sets GOMAXPROCS to 1 during training if every core of the host runs a rank. Otherwise goroutines that
-// wake up in each step, such as data readers, would run on another rank's core and delay all ranks.
-//
-// The limit does not apply while the rank writes a checkpoint, or to a pipeline stage, which sends while it
-// computes. A rank with several threads gets a GOMAXPROCS above their number, so that it can communicate meanwhile.
-func (s *Session) limitProcs(trains bool) {
-	if !s.p.share {
-		return
-	}
-	ranks := onHost(s.gen.Members, s.p.self.Host)
-	n, threads := s.p.procs(ranks), s.p.threads.perRank(ranks)
-	switch {
-	case !trains:
-	case threads > 1 && s.size > 1:
-		n = max(n, threads+1)
-	case threads == 1 && s.stepper.late && s.st.Stages < 2 && !s.saving.Open && s.stepper.ahead.Busy() < maxReadFraction:
-		n = 1
-	}
-	runtime.GOMAXPROCS(n)
 }

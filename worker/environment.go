@@ -25,6 +25,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/internal/sys/awake"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/hostgpu"
+	"github.com/gorun-ml/gorun/worker/internal/rankgpu"
 	"github.com/gorun-ml/gorun/worker/internal/standalone"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
@@ -67,7 +69,10 @@ func fromEnvironment(ctx context.Context, embedded bool, otherwise func(context.
 		p.threads = threads
 		p.useCores(max(p.counts.here, 1))
 	}
-	p.driver = os.Getenv("GORUN_CUDA_DRIVER")
+	p.assignment = rankgpu.Assignment{
+		Driver: os.Getenv("GORUN_CUDA_DRIVER"), Host: p.self.Host, Say: p.say,
+		Faults: hostgpu.FaultLog(filepath.Join(os.TempDir(), fmt.Sprint("gorun-gpu-faults-", os.Getuid()))),
+	}
 	if os.Getenv(control.StepsOnlyVariable) == "true" { // the program only reports steps, and manages its own state
 		p.self.Gang, p.saves, p.emergency.possible = true, control.Checkpointing{}, false
 		p.guards.OnNaN, p.scale = control.OnNaNStop, false

@@ -3,7 +3,6 @@ package worker
 import (
 	"fmt"
 
-	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 )
@@ -39,7 +38,7 @@ func sparseParams(m Model) []int {
 // memory.
 func (n *interconnect) mayUsePeerAccess() bool {
 	return n.st.coordinates() == 1 && gradsync.FitsPeerAccess(world(n.gen)) && n.p.network.Transport != TransportTCP && n.p.network.Algorithm == "" &&
-		n.p.device.Kind != "" && n.p.device.Kind != control.DeviceCPU && (n.st.Wire == 0 || n.st.Wire == kernels.Float32)
+		n.p.device.WantsGPU() && (n.st.Wire == 0 || n.st.Wire == kernels.Float32)
 }
 
 // logRoute logs whether gradients are reduced on the GPUs, or why they go through host memory. It does so only when

@@ -88,8 +88,7 @@ func run(f func(ctx context.Context) error, parseFlags func(program string) (hel
 	case help:
 		return p.help(ctx)
 	case err == nil:
-		gpu := rankgpu.Access{Required: p.device.Kind == control.DeviceCUDA, Open: p.openGPU}
-		err = f(context.WithValue(rankgpu.With(ctx, gpu), processKey{}, p))
+		err = f(context.WithValue(rankgpu.With(ctx, p.gpuAccess()), processKey{}, p))
 	}
 	if err == nil && p.phases.failure == nil && p.phases.replayed && p.phases.last == nil {
 		err = BadInput(fmt.Errorf("the job is in phase %d, but the program calls worker.Run only %d times: "+

@@ -75,6 +75,9 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 	if s.st.Foreign == nil {
 		return s.fail(errors.New("EndStep needs a State that is Foreign"))
 	}
+	if err := s.checkUnusedGPU(); err != nil {
+		return s.fail(err)
+	}
 	if err := s.saving.checkHeld(); err != nil {
 		return s.fail(err)
 	}

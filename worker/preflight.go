@@ -8,10 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/internal/mesh"
-	"github.com/gorun-ml/gorun/worker/internal/rankgpu"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
@@ -184,15 +182,5 @@ func (f *preflight) checkMatrices() {
 	found := slices.ContainsFunc(f.st.store.Layout.Modules, func(m mesh.Module) bool { return m.HasMatrices() })
 	if !found && f.st.step == 0 && tensor.MatricesOf(f.st.Optimizer) != nil {
 		f.log("warning: Muon has found no hidden matrix in the model, so AdamW updates all parameters: set Muon.Hidden, or use optimizer.AdamW")
-	}
-}
-
-// warnOfUnusedGPU warns, once per call of Run, if --device cuda was given to a program that computes its steps in Go
-// without a Model. A Foreign state that is not Replicated belongs to a framework that uses the GPU itself.
-func (f *preflight) warnOfUnusedGPU() {
-	onCPU := f.st.Model == nil && (f.st.Foreign == nil || implements[Replicated](f.st.Foreign) && !implements[rankgpu.User](f.st.Foreign))
-	if onCPU && f.p.device.Kind == control.DeviceCUDA && !f.st.inherited {
-		f.log("warning: --device cuda has no effect, because this program computes its own steps on the CPU: " +
-			"only a worker.State with a Model runs on a GPU")
 	}
 }

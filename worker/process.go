@@ -15,11 +15,13 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/control/seat"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/kernels/cuda"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/device"
 	"github.com/gorun-ml/gorun/worker/internal/flight"
 	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 	"github.com/gorun-ml/gorun/worker/internal/linkmon"
+	"github.com/gorun-ml/gorun/worker/internal/rankgpu"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -44,14 +46,16 @@ type process struct {
 	scale    bool           // --scale-batch is set
 	flight   string         // directory for flight records; "" for none
 	buckets  *gradsync.Pool // allocates bucket memory
-	device   control.Device // the requested device
-	driver   string         // path of the driver library; "" for the default
-	gpu      *device.GPU    // nil on the CPU
-	sharing  int            // ranks on the same GPU
 	cache    string         // cache directory shared between jobs; "" for none
 	cores    int            // cores shared by this host's ranks
 	threads  threadLimits   // zero if this rank doesn't own its process
 	share    bool           // derive GOMAXPROCS from the number of local ranks
+
+	device     control.Device // the requested device
+	assignment rankgpu.Assignment
+	unclaimed  bool        // a GPU is open, but this process has no rank yet
+	gpu        *device.GPU // the model's GPU; nil on the CPU
+	fallbacks  sync.Map    // the reasons that fallBackToCPU has reported
 
 	algorithm string // from the environment; Network.Algorithm overrides it for one phase
 
@@ -165,7 +169,7 @@ func (p *process) fail(ctx context.Context, err error) (status int) {
 	f := control.Failure{
 		Member: p.self.ID, Rank: int(p.rank.Load()), Generation: p.gen.Load(),
 		Kind: kind, Detail: detail, Step: int(p.at.Load()), Status: status, Blame: culprit(err),
-		Final: errors.As(err, new(control.Raised)),
+		Final: errors.As(err, new(control.Raised)) || errors.Is(err, cuda.ErrMemory),
 	}
 	if e, ok := errors.AsType[paused](err); ok {
 		f.Detail, f.Values, f.Setup = e.Error(), e.values, e.setup

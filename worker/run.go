@@ -109,6 +109,7 @@ func (p *process) join(ctx context.Context, st *State, train func(context.Contex
 	}
 	p.buckets = gradsync.NewPool(p.fabric)
 	defer func() {
+		p.assignment.RecordFailure(err)
 		e := errors.Join(st.unshare(), p.closeDevice(st), p.buckets.Close())
 		if err == nil {
 			err = e
@@ -153,6 +154,11 @@ func (p *process) join(ctx context.Context, st *State, train func(context.Contex
 		case !ranked:
 			gen, err = p.await(ctx, gen.ID)
 			continue
+		}
+		if err := p.claimDevice(st); err != nil {
+			p.rank.Store(int64(rank))
+			p.gen.Store(gen.ID)
+			return err
 		}
 		p.useCores(onHost(gen.Members, p.self.Host))
 		if implements[Replicated](st.Foreign) && len(gen.Members) > 1 {

@@ -37,9 +37,9 @@ func (s *Session) decide(all protocol.Vector, step protocol.Step) protocol.Actio
 // concludeStep executes the actions that follow an applied step, and sends its report r. It returns an error only
 // if saving fails, but it may end the session for other reasons too. It is collective.
 func (s *Session) concludeStep(do protocol.Actions, r control.Report, timings *steptime.Timer) error {
-	if s.at.Resumes != protocol.Overtaken { // only a step shows that a program without a Model trains
-		s.at.Resumes = protocol.Overtaken
-		s.preflight.warnOfUnusedGPU()
+	s.at.Resumes = protocol.Overtaken
+	if s.p.device.WantsGPU() {
+		s.p.assignment.ReportSharing(func() int { return onHost(s.gen.Members, s.p.self.Host) })
 	}
 	err := s.saving.afterStep(do)
 	timings.Record(steptime.Save)

@@ -43,6 +43,9 @@ func (s *Session) Sum(vectors []kernels.Vector, apply func() Progress) error {
 	if s.st.Model != nil || s.st.Foreign != nil {
 		return s.fail(errors.New("Sum needs a State without a Model: Train and Sum count the same steps"))
 	}
+	if err := s.checkUnusedGPU(); err != nil {
+		return s.fail(err)
+	}
 	s.reporter.flush()
 	if s.atMaxSteps() {
 		return s.fail(s.pause())

@@ -30,10 +30,14 @@ func onGPU(t *testing.T, script string) {
 	if !fake {
 		t.Skip("a real device can't be lost")
 	}
+	if _, err := buildGorun(); err != nil { // before TMPDIR changes
+		t.Fatal(err)
+	}
 	dir := t.TempDir()
 	if err := os.Symlink(library, filepath.Join(dir, "libcuda.so.1")); err != nil {
 		t.Fatal(err)
 	}
+	t.Setenv("TMPDIR", dir) // for GPUs and a record of their faults that other tests don't share
 	t.Setenv("LD_LIBRARY_PATH", dir)
 	t.Setenv("GORUN_DEVICE", "cuda")
 	began(t, script)
@@ -59,7 +63,7 @@ func TestRanksOnGPU(t *testing.T) {
 	whole := runJob(t, 2, batch, samples, 1, nil)
 	whole.follows(t, processors, steps, 1e-5)
 	whole.check(t, 2, batch, samples, 1)
-	if !strings.Contains(whole.said, "2 ranks on this host share GPU 0") || !strings.Contains(whole.said, "gradients are reduced on the GPUs") {
+	if !strings.Contains(whole.said, "2 ranks share GPU 0") || !strings.Contains(whole.said, "gradients are reduced on the GPUs") {
 		t.Errorf("gorun did not say that ranks share a GPU, and add up there:\n%s", whole.said)
 	}
 

@@ -29,6 +29,7 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/graph"
 	"github.com/gorun-ml/gorun/worker/nn"
+	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/optimizer"
 )
 
@@ -55,6 +56,7 @@ func TestMain(m *testing.M) {
 	flag.IntVar(&bucket, "bucket", 0, "")
 	flag.BoolVar(&normalised, "normalised", false, "")
 	flag.BoolVar(&sharded, "sharded", false, "")
+	flag.BoolVar(&cpuOnly, "cpu-only", false, "")
 	flag.IntVar(&doomed, "doomed", -1, "")
 	worker.Main(func(ctx context.Context) error {
 		files.TestImages, files.TestLabels = files.TrainImages, files.TrainLabels
@@ -74,8 +76,14 @@ var (
 	// one number.
 	normalised bool
 	sharded    bool // each rank has a part of the optimizer's memory
+	cpuOnly    bool // the model has an operator without a GPU kernel
 	doomed     int  // the rank that the test will kill
 )
+
+// withoutKernel is a layer that hides the GPU kernel of its operator.
+type withoutKernel struct{ op.Op }
+
+func (o withoutKernel) Apply(b *nn.Builder, x nn.Value) nn.Value { return b.Op(o, x) }
 
 // record is a line that a rank writes before a step (Samples), after it (Applied), and when
 // it has done the last one (Digest of its parameters).
@@ -87,6 +95,7 @@ type record struct {
 	Applied    bool
 	Loss       float64
 	Digest     string
+	Device     string
 }
 
 // recordedTraining trains as train does, and writes down every step.
@@ -96,6 +105,12 @@ func recordedTraining(ctx context.Context, dir string, samples int) error {
 		return worker.BadInput(err)
 	}
 	model, err := network(*kind, data.Shape)
+	if cpuOnly {
+		model, err = graph.Of(nn.Net{
+			Input: nn.Shape{data.Shape.Height * data.Shape.Width}, Loss: nn.CrossEntropy{OneHot: true}, Seed: *seed,
+			Layer: nn.Sequential{withoutKernel{op.ReLU{}}, nn.Linear{Out: digits.Classes}},
+		})
+	}
 	if normalised {
 		model, err = graph.Of(nn.Net{
 			Input: nn.Shape{1, data.Shape.Height, data.Shape.Width}, Loss: nn.CrossEntropy{OneHot: true}, Seed: *seed, SyncBatchNorm: true,
@@ -155,7 +170,7 @@ func recordedTraining(ctx context.Context, dir string, samples int) error {
 		for _, p := range model.Params() {
 			sum.Write(p.Data.Bytes)
 		}
-		return lines.Encode(record{Step: -1, Rank: s.Rank(), Generation: s.Generation(), Digest: hex.EncodeToString(sum.Sum(nil))})
+		return lines.Encode(record{Step: -1, Rank: s.Rank(), Generation: s.Generation(), Device: s.Device(), Digest: hex.EncodeToString(sum.Sum(nil))})
 	})
 }
 
@@ -178,6 +193,7 @@ var buildGorun = sync.OnceValues(func() (string, error) {
 type job struct {
 	losses  map[int]float64 // by step, as applied last
 	digests map[int]string  // of the parameters at the end, by rank
+	devices map[int]string  // at the end, by rank
 	tried   map[[2]int][]int
 	applied map[int]int // newest generation that applied the step
 	said    string
@@ -218,7 +234,7 @@ func runJob(t *testing.T, size, batch, samples, epochs int, f *fault) *job {
 	if err := c.Wait(); err != nil {
 		t.Fatalf("gorun: %v\n%s", err, &said)
 	}
-	j := &job{losses: map[int]float64{}, digests: map[int]string{}, tried: map[[2]int][]int{}, applied: map[int]int{}, said: said.String()}
+	j := &job{losses: map[int]float64{}, digests: map[int]string{}, devices: map[int]string{}, tried: map[[2]int][]int{}, applied: map[int]int{}, said: said.String()}
 	names, err := filepath.Glob(filepath.Join(dir, "*.jsonl"))
 	if err != nil {
 		t.Fatal(err)
@@ -260,7 +276,7 @@ func (j *job) read(name string) error {
 		}
 		switch {
 		case r.Digest != "":
-			j.digests[r.Rank] = r.Digest
+			j.digests[r.Rank], j.devices[r.Rank] = r.Digest, r.Device
 		case !r.Applied:
 			key := [2]int{r.Step, int(r.Generation)}
 			j.tried[key] = append(j.tried[key], r.Samples...)

@@ -76,12 +76,12 @@ func TestCheckpointsOfGPUs(t *testing.T) {
 		for i, on := range []string{first, second} {
 			c := exec.CommandContext(t.Context(), gorun, "-np", "2", "--device", on, "--checkpoint", folder, "--resume",
 				os.Args[0], "-mails", mails, "-buckets", "1000", "-words", "16", "-batch", "10", "-epochs", fmt.Sprint(1+i))
-			c.Env = append(os.Environ(), "XDG_RUNTIME_DIR="+t.TempDir())
+			c.Env = append(os.Environ(), "XDG_RUNTIME_DIR="+t.TempDir(), "TMPDIR="+t.TempDir())
 			said, err := c.CombinedOutput()
 			if err != nil {
 				t.Fatalf("%v:\n%s", err, said)
 			}
-			onGPU, resumed := strings.Contains(string(said), "2 ranks on this host share GPU 0"), strings.Contains(string(said), "5 steps done")
+			onGPU, resumed := strings.Contains(string(said), "2 ranks share GPU 0"), strings.Contains(string(said), "5 steps done")
 			if onGPU != (on == "cuda") || resumed != (i == 1) {
 				t.Errorf("epoch %d on %s: gorun said\n%s", 1+i, on, said)
 			}

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/launcher/words"
 )
 
 // Handle applies an event and returns the actions to perform.
@@ -55,7 +54,7 @@ func (j *Job) Handle(e Event, now time.Time) []Act {
 		j.recordSave(e.Saved, now)
 	case Said:
 		if c := j.members[e.Member]; c != nil {
-			j.about(c).note("%s", words.Line(e.Line))
+			j.said(c, e.Line)
 		}
 	case Exited:
 		if c := j.members[e.Member]; c != nil { // unknown if its host was lost and has returned

@@ -48,6 +48,7 @@ type Job struct {
 	bundle              *control.Bundle         // from rank 0's finish record
 	summaries           map[int][]string        // summaries of earlier training phases, by phase number
 	throughput          float64                 // in samples per second; 0 if unknown
+	cpuFallbacks        []string                // why ranks have trained on the CPU instead of a GPU
 	leftOut             []string                // names whose last value was not finite
 
 	counted time.Time // when the first rank of this gang attempt registered to report steps; zero if none has

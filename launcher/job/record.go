@@ -216,7 +216,7 @@ func (h *History) Add(r Record, decided bool) {
 	case r.Event() == Event(Tick{}) && !decided && !r.Told:
 		return // the next record's timestamp makes this tick redundant
 	case r.Said != nil:
-		h.forget(func(o Record) bool { return o.Said != nil }, maxSaid)
+		h.forget(Record.onlyLogged, maxSaid)
 	case r.Saved != nil:
 		h.forget(func(o Record) bool { return o.Saved != nil }, maxSaved)
 	}

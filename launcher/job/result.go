@@ -20,6 +20,9 @@ func (j *Job) Verdict(now time.Time) Verdict {
 		Seconds: now.Sub(j.Started).Seconds(), Started: float64(j.Started.UnixMicro()) / 1e6,
 		NotFinite: slices.DeleteFunc(slices.Clone(j.leftOut), j.finalValues.Has), SamplesPerSecond: j.throughput,
 	}
+	if len(j.cpuFallbacks) > 0 {
+		v.CPUFallback = j.cpuFallbacks[0]
+	}
 	if j.resized {
 		v.Resized = j.top
 	}

@@ -44,6 +44,8 @@ type Verdict struct {
 	Resized int `json:"resized,omitempty"`
 	// Setups describe the ranks of a benchmark that has reached --max-steps, in rank order.
 	Setups []control.Setup `json:"setups,omitempty"`
+	// CPUFallback is the first reason why a rank trained on the CPU although --device asked for a GPU.
+	CPUFallback string `json:"cpu_fallback,omitempty"`
 
 	unfit bool
 }
@@ -66,6 +68,9 @@ func (v Verdict) Stopped() bool {
 // Line returns the verdict as a one-line message, without the "gorun:" prefix. It is empty for a success without a
 // summary.
 func (v Verdict) Line() string {
+	if v.OK && v.CPUFallback != "" {
+		return v.Summary + " · " + control.CPUFallback + v.CPUFallback
+	}
 	if v.OK {
 		return v.Summary
 	}
@@ -74,6 +79,9 @@ func (v Verdict) Line() string {
 		how = ""
 	}
 	line := "job " + v.Job + " " + how + words.Line(v.Cause.String())
+	if v.CPUFallback != "" {
+		line += "; " + control.CPUFallback + v.CPUFallback
+	}
 	for _, f := range v.Folders {
 		line += "; any files that ranks saved are in " + f.Host + ":" + f.Path
 	}

@@ -54,7 +54,7 @@ func Open(library string, choose func(gpus int) (int, error)) (*GPU, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = d.UseBLAS("") // cuBLAS is faster; without it, gorun's own kernels are used
+	usesBLAS := d.UseBLAS("") == nil // cuBLAS is faster; without it, gorun's own kernels are used
 	g := &GPU{device: d, factor: 1}
 	g.compute, err = d.NewStream()
 	for _, s := range []**cuda.Stream{&g.down, &g.up} {
@@ -74,7 +74,7 @@ func Open(library string, choose func(gpus int) (int, error)) (*GPU, error) {
 	if err != nil {
 		return nil, errors.Join(err, g.close())
 	}
-	g.handle = gpuhandle.New(g.compute, func(x []float32) (cuda.Pointer, bool) { return g.mirrors.of(x) })
+	g.handle = gpuhandle.New(d, usesBLAS, g.compute, func(x []float32) (cuda.Pointer, bool) { return g.mirrors.of(x) })
 	return g, nil
 }
 

@@ -160,7 +160,6 @@ func (l *loop) logNotes(s session) {
 		j.note("warning: some nodes that are not learnables have different values than in the run that wrote the checkpoint: " +
 			"pass frozen weights to job.Keep")
 	}
-	j.warnOfUnusedGPU()
 	if l.kind == shared && !l.at.loopEnded() {
 		logGlobalBatch(s, l.at.Ranks*l.batchSize, j.size, l.batchSize)
 	}

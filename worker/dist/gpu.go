@@ -14,7 +14,6 @@ type jobGPU struct {
 	known  chan struct{} // closed when access is set
 	device *device.GPU
 	opened bool
-	used   bool
 }
 
 // openGPU returns this rank's GPU, or nil if it computes on the CPU.
@@ -23,7 +22,7 @@ func (j *Job) openGPU() *device.GPU {
 	if !g.opened && !j.closed {
 		<-g.known
 		var err error
-		g.device, err = g.access.Open()
+		g.device, err = g.access.Open(j.join)
 		j.checkGPU(err)
 		if g.device != nil {
 			j.state.resident.Use(g.device)
@@ -36,11 +35,19 @@ func (j *Job) openGPU() *device.GPU {
 // OpensGPU implements rankgpu.User.
 func (*snapshot) OpensGPU() {}
 
-// warnOfUnusedGPU warns if the job was given GPUs and trains without them. The process must have joined the job.
-func (j *Job) warnOfUnusedGPU() {
-	if j.gpu.access.Required && !j.gpu.used {
-		j.note("warning: --device cuda has no effect, because this program computes its steps on the CPU: " +
+// checkUnusedGPU reports a fallback if the job was given GPUs and has computed its gradients without them. The process
+// must have joined the job.
+func (j *Job) checkUnusedGPU() {
+	if j.gpu.access.Required && !j.gpu.opened {
+		j.fallBackToCPU("--device cuda has no effect, because this program computes its steps on the CPU: " +
 			"only a graph that job.Machine or job.Float32Machine compiles runs on a GPU")
+	}
+}
+
+// fallBackToCPU warns that a graph doesn't run on the GPU. With --require-gpu, it ends the process.
+func (j *Job) fallBackToCPU(reason string) {
+	if !j.closed {
+		j.checkGPU(j.gpu.access.FallBack(reason))
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 func TestMachineOnGPU(t *testing.T) {
 	library, _ := cudatest.Library(t, os.Getenv)
 	t.Setenv("GORUN_CUDA_DRIVER", library)
+	t.Setenv("TMPDIR", t.TempDir()) // for GPUs that other tests don't share
 	run := buildRunner(t)
 	parse := func(line string) (weights []float64) {
 		if err := json.Unmarshal([]byte(strings.ReplaceAll(strings.TrimPrefix(line, "weights "), " ", ",")), &weights); err != nil {
@@ -24,5 +25,6 @@ func TestMachineOnGPU(t *testing.T) {
 	onGPU := run("compiled", "-np 3 --transport tcp --device cuda", 0, "the graph runs on GPU 0")
 	checkClose(t, parse(onGPU), parse(run("compiled", "-np 3", 0, "weights [")), 1e-4)
 	run("compiled, kill", "-np 3 --transport tcp --device cuda", 0, onGPU)
+	run("compiled", "-np 2 --spares 1 --device cuda:0 --require-gpu", 0, "2 ranks share GPU 0")
 	run("compiled", "-np 1 --device cuda:99", 64, "there is no GPU 99")
 }

@@ -24,14 +24,13 @@ func (j *Job) Float32Machine(g *G.ExprGraph, options ...G.VMOpt) *graph.Machine 
 
 func (j *Job) newMachine(g *G.ExprGraph, config graph.MachineConfig, options []G.VMOpt) (m *graph.Machine) {
 	gpu := j.openGPU()
-	if gpu != nil {
-		config.Device = &j.state.resident
-	}
 	config.Rand, config.Notify = rand.New(&j.state.noise), j.notify
+	if gpu != nil {
+		config.Device, config.Notify = &j.state.resident, j.fallBackToCPU
+	}
 	config.Ready = func(learnable *G.Node) { j.gradientReady(m, learnable) }
 	m = graph.NewMachine(g, config, options...)
 	if m.Device() == &j.state.resident {
-		j.gpu.used = true
 		j.notify("the graph runs on " + gpu.String())
 	}
 	return m

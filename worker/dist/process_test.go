@@ -104,6 +104,7 @@ func TestProcesses(t *testing.T) {
 	run := buildRunner(t)
 	run("compiled, kill", "-np 3 --transport tcp", 0, run("compiled", "-np 3 --transport tcp", 0, "weights ["))
 	run("", "-np 2 --device cuda", 0, "--device cuda has no effect")
+	run("", "-np 2 --require-gpu", 64, "--require-gpu: --device cuda has no effect")
 
 	run("", "", 0, fmt.Sprint("weights ", ranks(1, usualAdam).must(t)))
 	want := run("", "-np 3", 0, "weights [")

@@ -70,7 +70,7 @@ func (d *testDriver) order(settings string) {
 func (d *testDriver) assign(job *Job) (returned func()) {
 	d.closeEnded()
 	<-job.gpu.known
-	job.gpu.access.Open = func() (*device.GPU, error) {
+	job.gpu.access.Open = func(func()) (*device.GPU, error) {
 		return device.Open(d.library, func(int) (int, error) { return 0, nil })
 	}
 	return func() {

@@ -264,7 +264,7 @@ func (b *batch) prepare(on program.Device, host program.CPU, room int64) (err er
 		b.device = host
 		b.train, b.predict, err = b.Load(withMemoryLimit(host, room))
 	}
-	if b.device == program.Device(program.CPU{BFloat16: true}) && !gemm.Rounds() {
+	if on == program.Device(program.CPU{BFloat16: true}) && !gemm.Rounds() {
 		b.notice = "this CPU has no bfloat16 instructions (AVX512-BF16): matrix multiplications use float32"
 	}
 	if err == nil || errors.As(err, new(loadError)) || b.Otherwise == nil {

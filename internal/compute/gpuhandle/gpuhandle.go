@@ -2,24 +2,49 @@
 // its public API.
 package gpuhandle
 
-import "github.com/gorun-ml/gorun/kernels/cuda"
+import (
+	"runtime"
+
+	"github.com/gorun-ml/gorun/kernels/cuda"
+)
 
 // A Handle lets its holder launch kernels on a GPU's mirrors. device.GPU embeds one.
 type Handle struct {
-	compute *cuda.Stream
-	address Resolver
+	device   *cuda.Device
+	usesBLAS bool
+	compute  *cuda.Stream
+	address  Resolver
 }
 
 // A Resolver returns the device address of a host array's mirror, and reports whether it has one.
 type Resolver func([]float32) (cuda.Pointer, bool)
 
 // New returns the handle of a GPU that runs its kernels on compute.
-func New(compute *cuda.Stream, address Resolver) Handle { return Handle{compute, address} }
+func New(device *cuda.Device, usesBLAS bool, compute *cuda.Stream, address Resolver) Handle {
+	return Handle{device, usesBLAS, compute, address}
+}
+
+// A GPU embeds a Handle.
+type GPU interface{ self() *Handle }
 
 func (h *Handle) self() *Handle { return h }
 
-// Open returns the contents of the Handle that gpu embeds.
-func Open(gpu interface{ self() *Handle }) (*cuda.Stream, Resolver) {
+// Open returns the stream that runs the kernels of gpu, and the addresses of its mirrors.
+func Open(gpu GPU) (*cuda.Stream, Resolver) {
 	h := gpu.self()
 	return h.compute, h.address
+}
+
+// UsesBLAS reports whether gpu multiplies matrices with cuBLAS.
+func UsesBLAS(gpu GPU) bool { return gpu.self().usesBLAS }
+
+// Memory returns the free and the total bytes of gpu, across all processes.
+func Memory(gpu GPU) (free, total uint64, err error) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	d := gpu.self().device
+	if err := d.Attach(); err != nil {
+		return 0, 0, err
+	}
+	return d.Room()
 }

@@ -43,7 +43,7 @@ func (e *Env) NumRanks(cmd *cobra.Command) (int, error) {
 
 // Prebuild compiles a program once, for a command that runs it in many jobs.
 func (e *Env) Prebuild(program string) (path string, remove func(), err error) {
-	o := launcher.Options{Program: program, Device: e.Options.Device, Environ: os.Environ(), Stderr: os.Stderr}
+	o := launcher.Options{Program: program, Device: e.Options.Device, RequireGPU: e.Options.RequireGPU, Environ: os.Environ(), Stderr: os.Stderr}
 	if err := o.Inherit(os.LookupEnv); err != nil {
 		return "", nil, err
 	}

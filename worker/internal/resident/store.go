@@ -1,4 +1,4 @@
-// Package resident keeps the weights and solver moments of a gorgonia program on a GPU, while the program goes on
+// Package resident keeps the weights and solver moments of a gorgonia program on a GPU, while the program continues
 // using its tensors in host memory.
 //
 // The program may read or write its weights at any time, so each update downloads them, and each use checks them for

@@ -17,7 +17,7 @@ import (
 // scalingJobFlags are the job flags that gorun bench scaling passes to each of its jobs.
 var scalingJobFlags = []string{
 	"host", "join", "hostfile", "key", "on", "wait", "spread", "oversubscribe", "ssh", "nic", "bind", "env", "file",
-	"device", "transport", "encrypt", "deterministic", "verify-every", "stall", "host-timeout", "start-timeout",
+	"device", "require-gpu", "transport", "encrypt", "deterministic", "verify-every", "stall", "host-timeout", "start-timeout",
 }
 
 // scalingCommand returns the gorun bench scaling command. It accepts some of the job flags.

@@ -92,7 +92,7 @@ var ForeignFlags = []ForeignFlag{
 	},
 	{Names: []string{"allow-run-as-root", "tag-output", "l", "label"}, Tools: "mpirun, srun"},
 	{Names: []string{"wdir", "wd", "D", "chdir"}, Tools: "mpirun, srun", Values: 1, Advice: "change directory first: ranks run in gorun's working directory"},
-	{Names: []string{"gpus", "gpus-per-node", "gres"}, Tools: "srun", Values: 1, Advice: "request GPUs in sbatch or salloc, and use them with --device cuda"},
+	{Names: []string{"gpus", "gpus-per-node", "gres"}, Tools: "srun", Values: 1, Advice: "request GPUs in sbatch or salloc, and use them with --require-gpu"},
 }
 
 // foreignNamed looks up another launcher's flag in ForeignFlags. typed is the command-line argument, with its

@@ -115,6 +115,9 @@ func describeJob(env *cli.Env, cmd *cobra.Command, t *kube.Training) error {
 	o.NP, o.Program = t.Ranks, t.Program
 	if t.GPUs > 0 && o.Device == "" {
 		t.Flags = append(t.Flags, "--device=cuda")
+		if !cmd.Flags().Changed("require-gpu") {
+			t.Flags = append(t.Flags, "--require-gpu")
+		}
 	}
 	if t.Ranks > 0 {
 		if err := o.CheckFlags(); err != nil {

@@ -104,7 +104,7 @@ func (s *Selector) useAllocation(cmd *cobra.Command) error {
 // runs, because it may have whole hosts, or the site may confine logins.
 func (s *Selector) warnOfUnknownGPUs(ctx context.Context) error {
 	unknown := s.granted.UnknownGPUs()
-	usesGPUs := s.env.Options.Device == "cuda" || allocation.System(ctx, os.Environ()).HasGPUs()
+	usesGPUs := s.wantsGPUPerRank() || allocation.System(ctx, os.Environ()).HasGPUs()
 	if len(unknown) == 0 || !usesGPUs {
 		return nil
 	}
@@ -137,6 +137,12 @@ func (s *Selector) useThisHost(cmd *cobra.Command) (err error) {
 	return err
 }
 
+// wantsGPUPerRank reports whether the flags amount to --device cuda.
+func (s *Selector) wantsGPUPerRank() bool {
+	o := &s.env.Options
+	return o.Device == "cuda" || o.RequireGPU && (o.Device == "" || o.Device == "auto")
+}
+
 // wantedRanks returns the number of slots that the flags need, or 0 if the allocation decides.
 func (s *Selector) wantedRanks(cmd *cobra.Command) int {
 	o := &s.env.Options
@@ -145,7 +151,7 @@ func (s *Selector) wantedRanks(cmd *cobra.Command) int {
 		return max(ranks, o.MaxNP)
 	}
 	gpus := 0
-	if o.Device == "cuda" && s.granted.Ranks == 0 { // no task count was requested
+	if s.wantsGPUPerRank() && s.granted.Ranks == 0 { // no task count was requested
 		for _, h := range s.granted.Hosts {
 			gpus += s.granted.GPUs[h.Name]
 		}

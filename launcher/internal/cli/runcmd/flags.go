@@ -53,6 +53,7 @@ func addJobFlags(env *cli.Env, root *cobra.Command) {
 	f.BoolVar(&o.Encrypt, "encrypt", false, "encrypt TCP traffic between ranks")
 	f.BoolVar(&o.Deterministic, "deterministic", false, "disable auto-tuning that could change floating-point rounding")
 	f.StringVar(&o.Device, "device", "", "compute on `DEVICE`: auto, cpu, cuda or cuda:N")
+	f.BoolVar(&o.RequireGPU, "require-gpu", false, "like --device cuda, but fail if the model would fall back to the CPU")
 	f.IntVar(&o.Threads, "threads", 0, "compute on `N` threads per rank (default: a host's cores divided by its ranks)")
 	f.BoolVar(&o.Profile, "profile", false, "report the time that each operator takes in a step")
 	f.BoolVar(&o.ScaleBatch, "scale-batch", false, "use the program's batch size per rank, and scale the learning rate")
@@ -70,7 +71,7 @@ func addJobFlags(env *cli.Env, root *cobra.Command) {
 		"discovery-script", "nic", "spread", "checkpoint-keep", "checkpoint-keep-for", "deterministic", "start-timeout",
 		"stall", "evict-slow", "min-np", "max-np", "elastic-timeout", "spares", "grace", "bind", "transport", "on-nan",
 		"verify-every", "flight", "profile", "device", "threads", "scale-batch", "max-steps", "algorithm", "log-format", "log-level",
-		"backend", "host-timeout",
+		"backend", "host-timeout", "require-gpu",
 	} {
 		_ = f.MarkHidden(rare) // the flags exist
 	}

@@ -35,7 +35,7 @@ var flagGroups = []helpGroup{
 	{"Elastic training flags", []string{"min-np", "max-np", "elastic-timeout", "discovery-script", "spot"}},
 	{"Output flags", []string{"quiet", "output", "metrics", "verdict", "flight", "log-format", "log-level"}},
 	{"Monitoring flags", []string{"listen", "token-file", "tensorboard", "histograms", "no-mlflow", "notify"}},
-	{"Compute flags", []string{"device", "threads", "scale-batch", "deterministic", "profile"}},
+	{"Compute flags", []string{"device", "require-gpu", "threads", "scale-batch", "deterministic", "profile"}},
 	{"Communication flags", []string{"nic", "bind", "encrypt", "transport", "algorithm", "backend"}},
 	{"Agent cluster flags", []string{"join", "key", "on", "wait", "detach"}},
 	{"torchrun flags", []string{

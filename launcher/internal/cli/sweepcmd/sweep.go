@@ -27,7 +27,7 @@ func Commands(env *cli.Env) []*cobra.Command {
 
 // trialJobFlags are the job flags that a sweep passes to each trial.
 var trialJobFlags = []string{
-	"host", "hostfile", "join", "key", "on", "ssh", "nic", "bind", "env", "file", "device", "transport", "encrypt", "deterministic",
+	"host", "hostfile", "join", "key", "on", "ssh", "nic", "bind", "env", "file", "device", "require-gpu", "transport", "encrypt", "deterministic",
 	"restarts", "checkpoint-every", "on-nan", "verify-every", "stall", "host-timeout", "start-timeout", "grace", "tensorboard", "histograms", "no-mlflow",
 	"max-steps", "algorithm", "threads",
 }

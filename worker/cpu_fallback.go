@@ -1,0 +1,61 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/worker/internal/rankgpu"
+)
+
+// fallBackToCPU reports that this rank trains on the CPU although --device asks for a GPU. With --require-gpu, it
+// returns an error instead. Any rank may call it: the launcher prints each reason once.
+func (p *process) fallBackToCPU(reason string) error {
+	if p.device.NoFallback {
+		return BadInput(fmt.Errorf("--require-gpu: %s; remove the flag to train on the CPU", reason))
+	}
+	if _, said := p.fallbacks.LoadOrStore(reason, true); !said {
+		p.say(control.CPUFallback + reason)
+	}
+	return nil
+}
+
+// say prints a line about this process, whatever its rank.
+func (p *process) say(line string) {
+	if _, bare := p.job.(*control.Bare); bare { // there is no launcher to print it
+		fmt.Fprintln(os.Stderr, line)
+		return
+	}
+	p.job.Say(context.Background(), line) // best effort
+}
+
+// checkUnusedGPU reports a fallback if --device cuda was given to a program that computes its steps in Go without a
+// Model. A Foreign state that is not Replicated belongs to a framework that uses the GPU itself.
+func (s *Session) checkUnusedGPU() error {
+	foreign := s.st.Foreign
+	switch {
+	case s.p.device.Kind != control.DeviceCUDA, s.rank != 0 && !s.p.device.NoFallback:
+		return nil
+	case foreign != nil && (!implements[Replicated](foreign) || implements[rankgpu.User](foreign)):
+		return nil
+	}
+	return s.p.fallBackToCPU("--device cuda has no effect, because this program computes its own steps on the CPU: " +
+		"only a worker.State with a Model runs on a GPU")
+}
+
+// fallbackReason explains why the model was compiled for the CPU although a GPU is open.
+func (st *State) fallbackReason() string {
+	switch {
+	case st.needsCPU() && st.sharded():
+		return "the whole step runs on the CPU, because ShardOptimizer cannot update embedding rows on the GPU"
+	case st.needsCPU():
+		return fmt.Sprintf("the whole step runs on the CPU, because %T cannot update embedding rows on the GPU", st.Optimizer)
+	}
+	var notice string
+	if m, ok := st.Model.(Noticer); ok {
+		notice = m.Notice()
+	}
+	return cmp.Or(notice, fmt.Sprintf("%T has compiled its step for the CPU", st.Model))
+}

@@ -21,13 +21,14 @@ func withFlags(t *testing.T, list ...string) {
 
 func TestRanksGetIdleGPUs(t *testing.T) {
 	const loseOnce = `; [ "$RANK" = 1 ] && mkdir "$0.lost" 2>/dev/null && FAKE_CUDA="$FAKE_CUDA lose=600"`
+	const noRestart = `; [ "$RANK" = 1 ] && ! mkdir "$0.started" 2>/dev/null && exec tail -f /dev/null`
 	for name, c := range map[string]struct {
 		script, flags string
 		kill          *fault
 		gpus, said    string
 	}{
 		"same local rank": {script: "devices=2 LOCAL_RANK=0", gpus: "01"},
-		"spare":           {script: "devices=2", flags: "--spares 1", kill: &fault{rank: 1, step: 5}, gpus: "01", said: "generation 2: "},
+		"spare":           {script: "devices=2" + noRestart, flags: "--spares 1", kill: &fault{rank: 1, step: 5}, gpus: "01", said: "generation 2: "},
 		"lost":            {script: "devices=3" + loseOnce, gpus: "02", said: "Fake 1 is lost"},
 		"lost, none idle": {script: "devices=2" + loseOnce, gpus: "01", said: "Fake 1 is lost"},
 		"faulty":          {script: "'devices=3 faulty=1'", gpus: "12", said: "is faulty: GPU 0: "},

@@ -101,10 +101,10 @@ func TestAttentionRefuses(t *testing.T) {
 	}
 }
 
-func TestGPUsTakePlainAttentionOnly(t *testing.T) {
-	for i, o := range append(slices.Clone(attentions), op.Attention{Heads: 1, Dropout: op.Dropout{P: 0.1, Layer: "a"}}) {
-		if want := i < 2; op.Launches(o) != want || op.Launches(o.Backward(nil).Steps[0].Op) != want {
-			t.Errorf("%s: a GPU runs it or its gradient: %t, want %t", op.Name(o), !want, want)
+func TestEveryAttentionHasGPUKernels(t *testing.T) {
+	for _, o := range append(slices.Clone(attentions), op.Attention{Heads: 1, Dropout: op.Dropout{P: 0.1, Layer: "a"}}) {
+		if !op.Launches(o) || !op.Launches(o.Backward(nil).Steps[0].Op) {
+			t.Errorf("%s or its gradient has no GPU kernel", op.Name(o))
 		}
 	}
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// queries is the number of queries that Attention processes at a time, as one block.
+// queries is the number of queries that Attention processes at a time, as one block. Dropout masks in a sliding
+// window depend on it, so it must equal dropoutQueries in kernels/cuda/src/attention.cu.
 const queries = 64
 
 // heads is an Attention together with the dimensions of its packed query, key and value operand.

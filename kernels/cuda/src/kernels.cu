@@ -15,6 +15,8 @@
 #include "peers.cu"
 #include "pool.cu"
 #include "reduce.cu"
+#include "rotary.cu"
 #include "scale.cu"
 #include "softmax.cu"
 #include "solver.cu"
+#include "sumbefore.cu"

@@ -9,6 +9,9 @@
 // then the keys, then the values.
 struct Heads {
 	Word count, places, size, causal;
+	Word groups;    // key-value heads
+	Word window;    // 1 <= window <= places
+	Word firstHead; // index of head 0 among the heads of all tensor-parallel shards
 };
 
 // Tile is numbers of some places, a head's at each: up to size of them, and 0 beyond. Of those that
@@ -22,13 +25,19 @@ template <class Rounding, int places, int size> struct Tile {
 	__device__ __forceinline__ float4 four(int place, int k) const { return *(const float4 *)&numbers[place][k]; }
 };
 
-// load takes those from the place first on, which lie step apart.
-template <class Tile> __device__ __forceinline__ void load(Tile &to, const float *from, int step, int first, const Heads &h) {
+// HeadMatrix is one head's queries, keys, values or output gradient: places × size, with rows step apart.
+struct HeadMatrix {
+	const float *at;
+	int step, places, size;
+};
+
+// load fills a tile from a matrix, starting at row first and at the given column.
+template <class Tile> __device__ __forceinline__ void load(Tile &to, const HeadMatrix &from, int first, int column) {
 	for (int i = threadIdx.x; i < Tile::count * Tile::middle; i += blockDim.x) {
-		int place = i / Tile::middle, k = i % Tile::middle;
-		const float *line = from + (first + place) * step;
-		bool there = first + place < h.places;
-		Tile::Kind::keep(&to.numbers[place][k], Tile::middle, there && k < h.size ? line[k] : 0, there && k + Tile::middle < h.size ? line[k + Tile::middle] : 0);
+		int place = i / Tile::middle, k = i % Tile::middle, size = from.size - column;
+		bool there = first + place < from.places;
+		const float *line = from.at + (there ? first + place : 0) * from.step + column;
+		Tile::Kind::keep(&to.numbers[place][k], Tile::middle, there && k < size ? line[k] : 0, there && k + Tile::middle < size ? line[k + Tile::middle] : 0);
 	}
 }
 
@@ -40,6 +49,7 @@ template <int size> struct ExactScores {
 	static const int places = 32, others = 32; // a block's own, and those of a tile
 	static const int kept = 1;                 // tiles of its own that there is room for
 	static const int lines = 4, lanes = 32;    // that a thread has, and that have a line together
+	static const int slice = 0;                // see SlicedScores
 	typedef Tile<Single, places, size> Own;
 	typedef Tile<Single, others, size> Others;
 	template <int columns> struct Part {
@@ -54,9 +64,8 @@ template <int size> struct ExactScores {
 	static __device__ __forceinline__ int line(int i) { return threadIdx.x / 32 * 4 + i; }
 	static __device__ __forceinline__ int column(int j) { return threadIdx.x % 32 + 32 * j; }
 
-	// multiply makes the products of all pairs of places in two tiles.
+	// multiply adds the products of all pairs of places in two tiles.
 	static __device__ __forceinline__ void multiply(Scores &to, const Own &a, const Others &b) {
-		to = {};
 #pragma unroll 4
 		for (int k = 0; k < size; k += 4) {
 			float4 other = b.four(column(0), k);
@@ -101,6 +110,12 @@ template <int size> struct ExactScores {
 	}
 };
 
+// SlicedScores is for heads that don't fit in a tile. A block computes one slice of the result's
+// columns, for which it sums the scores over all slices.
+template <int size> struct SlicedScores : ExactScores<size> {
+	static const int slice = size;
+};
+
 // CoreScores is what those forms have in common that leave it to tensor cores. Each of the 4 warps has
 // 16 lines, and a lane what addProduct leaves it.
 template <class Kind, int size> struct CoreScores {
@@ -108,6 +123,7 @@ template <class Kind, int size> struct CoreScores {
 	static const int places = 64, others = cells > 64 ? 16 : 32;
 	static const int kept = cells > 64 ? 1 : 2;
 	static const int lines = 2, lanes = 4;
+	static const int slice = 0;
 	typedef Tile<Kind, places, size> Own;
 	typedef Tile<Kind, others, size> Others;
 	template <int columns> struct Part {
@@ -124,7 +140,6 @@ template <class Kind, int size> struct CoreScores {
 
 	static __device__ __forceinline__ void multiply(Scores &to, const Own &a, const Others &b) {
 		int g = threadIdx.x % 32 / 4, t = threadIdx.x % 4;
-		to = {};
 #pragma unroll 4
 		for (int k = t; k < cells; k += 8) {
 			const typename Kind::Cell left[4] = {a.numbers[line(0)][k], a.numbers[line(1)][k], a.numbers[line(0)][k + 4], a.numbers[line(1)][k + 4]};

@@ -16,12 +16,16 @@ func (s Scatter) Launch(c *Launch) error {
 	return cuda.Scatter(c.On, c.Out.At, c.In[0].At, c.In[1].At, c.In[1].Shape.Size(), tableOf(c.Out.Shape, s.Axis))
 }
 
-// Launches reports whether a GPU can run the operator. There is no kernel for bfloat16 tables.
-func (e Embedding) Launches() bool { return !e.Half }
+// Launches returns true, because there are GPU kernels for both float32 and bfloat16 tables.
+func (Embedding) Launches() bool { return true }
 
 // Launch runs the operator on a GPU.
-func (Embedding) Launch(c *Launch) error {
-	return cuda.Gather(c.On, c.Out.At, c.In[0].At, c.In[1].At, c.In[1].Shape.Size(), tableOf(c.In[0].Shape, 0))
+func (e Embedding) Launch(c *Launch) error {
+	table := cuda.Table{Outer: 1, Size: c.In[0].Shape[0], Inner: last(c.Out.Shape)}
+	if e.Half {
+		return cuda.GatherPacked(c.On, c.Out.At, c.In[0].At, c.In[1].At, c.In[1].Shape.Size(), table)
+	}
+	return cuda.Gather(c.On, c.Out.At, c.In[0].At, c.In[1].At, c.In[1].Shape.Size(), table)
 }
 
 func (embeddingGradient) Launch(c *Launch) error {

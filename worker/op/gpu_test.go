@@ -193,3 +193,23 @@ func TestSumBeforeOnGPUMatchesCPU(t *testing.T) {
 		g.check(op.SumBefore{}, optest.Normal(1, shape...)) // the gradient covers Reverse
 	}
 }
+
+// packedWeight returns a random bfloat16 matrix with two elements in each float32.
+func packedWeight(rows, columns int) op.View {
+	x := optest.Uniform(4, -0.2, 0.2, rows, columns).Data
+	packed := make([]float32, len(x)/2)
+	for i := range packed {
+		packed[i] = math.Float32frombits(math.Float32bits(x[2*i])>>16 | math.Float32bits(x[2*i+1])&^0xffff)
+	}
+	return op.View{Shape: op.Shape{rows, columns / 2}, Data: packed}
+}
+
+func TestBFloat16WeightsOnGPUMatchCPU(t *testing.T) {
+	g := newGPUChecker(t)
+	w := packedWeight(37, 70)
+	g.check(op.Embedding{Half: true}, w, optest.Classes(1, 37, 3, 5))
+	for g.device.Rounding = range tolerances {
+		g.check(op.Linear{Half: true, Bias: true}, optest.Normal(1, 67, 37), w, optest.Normal(2, 70))
+		g.check(op.Linear{Half: true, TransB: true}, optest.Normal(1, 3, 5, 70), w)
+	}
+}

@@ -2,8 +2,8 @@ package op
 
 import "github.com/gorun-ml/gorun/kernels/cuda"
 
-// Launches reports whether a GPU can run the operator. There is no kernel for bfloat16 weights.
-func (l Linear) Launches() bool { return !l.Half }
+// Launches returns true, because there are GPU kernels for both float32 and bfloat16 weights.
+func (Linear) Launches() bool { return true }
 
 // Launch runs the operator on a GPU.
 func (l Linear) Launch(c *Launch) error {
@@ -15,14 +15,20 @@ func (l Linear) Launch(c *Launch) error {
 	if l.Bias {
 		p.Bias = c.In[2].At
 	}
-	return cuda.Multiply(c.On, p)
+	return l.layout().launchProduct(c.On, p)
 }
 
-func (l linearGradX) Launches() bool { return !l.Half }
+// launchProduct enqueues p, whose right-hand matrix is a weight in this layout.
+func (l layout) launchProduct(s *cuda.Stream, p cuda.Product) error {
+	if l.Half {
+		return cuda.MultiplyPacked(s, p)
+	}
+	return cuda.Multiply(s, p)
+}
 
 func (l linearGradX) Launch(c *Launch) error {
 	inner, cols, stride := layout(l).sizes(c.In[1].Shape)
-	return cuda.Multiply(c.On, cuda.Product{
+	return layout(l).launchProduct(c.On, cuda.Product{
 		M: matrix(c.In[0].Shape), N: inner, K: cols, TransB: !l.TransB, Alpha: 1,
 		A: c.In[0].At, LDA: cols, B: c.In[1].At, LDB: stride, C: c.Out.At, LDC: inner,
 	})

@@ -16,7 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/optimizer"
 )
 
-// Frozen weights go to the GPU once. In bfloat16 the step stays on the processor.
+// Frozen weights go to the GPU once, in float32 or bfloat16.
 func TestAdaptersOnGPU(t *testing.T) {
 	library, _ := cudatest.Library(t, os.Getenv)
 	t.Setenv("GORUN_CUDA_DRIVER", library)
@@ -28,7 +28,7 @@ func TestAdaptersOnGPU(t *testing.T) {
 			f.BFloat16 = half
 			m := built(t, f.Net(nn.LoRA{Rank: 2, Alpha: 4}))
 			trained(t, m, func(s *worker.Session) error {
-				if (s.Device() != "cpu") != (on == "cuda" && !half) {
+				if (s.Device() != "cpu") != (on == "cuda") {
 					t.Errorf("bfloat16 %v, asked for %s: trained on %s: %s", half, on, s.Device(), m.Notice())
 				}
 				return nil

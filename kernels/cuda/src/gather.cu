@@ -1,10 +1,19 @@
+#include "half.h"
 #include "report.h"
 
-KERNEL(gather, float *dst, const float *x, const float *places, unsigned n, unsigned count, int size, unsigned inner, Report *report) {
+template <class T> __device__ __forceinline__ void gatherFrom(float *dst, const T *x, const float *places, unsigned n, unsigned count, int size, unsigned inner, Report *report) {
 	EACH(i, n) {
 		unsigned part = i / inner, listed = part % count, outer = part / count;
-		dst[i] = x[(outer * size + whole(places[listed], size, isIndex, listed, report)) * inner + i % inner];
+		dst[i] = toFloat(x[(outer * size + whole(places[listed], size, isIndex, listed, report)) * inner + i % inner]);
 	}
+}
+
+KERNEL(gather, float *dst, const float *x, const float *places, unsigned n, unsigned count, int size, unsigned inner, Report *report) {
+	gatherFrom(dst, x, places, n, count, size, inner, report);
+}
+
+KERNEL(gatherPacked, float *dst, const half *x, const float *places, unsigned n, unsigned count, int size, unsigned inner, Report *report) {
+	gatherFrom(dst, x, places, n, count, size, inner, report);
 }
 
 // Of the parts that go to one place, the block of the first adds up all, in their order. It

@@ -31,3 +31,7 @@ __device__ __forceinline__ float fromF16(half x) {
 		return __uint_as_float(sign | __float_as_uint(rest * 5.9604645e-8f));
 	return __uint_as_float(sign | (exponent + 112) << 23 | rest << 13);
 }
+
+// toFloat reads an element of a weight, which is stored as float32 or bfloat16.
+__device__ __forceinline__ float toFloat(float x) { return x; }
+__device__ __forceinline__ float toFloat(half x) { return __uint_as_float((unsigned)x << 16); }

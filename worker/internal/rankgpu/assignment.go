@@ -137,13 +137,16 @@ func (a *Assignment) exclude(ordinal int, err error) {
 	}
 }
 
-// RecordFailure makes later ranks avoid the open GPU if err is a hardware failure. A failed kernel doesn't count,
-// because a bug would make it fail on every GPU.
+// RecordFailure frees the GPU for this rank's replacement if err is not nil. After a hardware failure, later ranks avoid
+// the GPU. A failed kernel doesn't count as one, because a bug would make it fail on every GPU.
 func (a *Assignment) RecordFailure(err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.gpu != nil && errors.Is(err, cuda.ErrLost) {
 		a.addFault()
+	}
+	if err != nil {
+		a.claim.Release()
 	}
 }
 

@@ -111,7 +111,7 @@ func (d *driver) info(ordinal int) (Info, error) {
 		}
 	}
 	var uuid [16]byte
-	if d.call(deviceGetUUID, uintptr(unsafe.Pointer(&uuid)), uintptr(handle)) == nil {
+	if d.incomplete == nil && d.call(deviceGetUUID, uintptr(unsafe.Pointer(&uuid)), uintptr(handle)) == nil {
 		i.UUID = fmt.Sprintf("%x", uuid)
 	}
 	i.Name, i.PCI = goString(&name[0]), goString(&pci[0])

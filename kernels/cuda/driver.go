@@ -7,7 +7,10 @@ import (
 )
 
 // driver holds the addresses of the driver library's functions.
-type driver struct{ symbols [functions]uintptr }
+type driver struct {
+	symbols    [functions]uintptr
+	incomplete error // if set, the optional functions must not be called
+}
 
 // function identifies a function of the CUDA driver API. It is an index into driver.symbols.
 type function int
@@ -151,9 +154,7 @@ func open(library string) (*driver, error) {
 		}
 		return nil, fmt.Errorf("%w: NVIDIA's driver can't be used: %w", ErrUnavailable, err)
 	}
-	for f := firstOptional; f < functions; f++ {
-		_ = load(library, names[f:f+1], d.symbols[f:]) // call reports a missing function
-	}
+	d.incomplete = load(library, names[firstOptional:], d.symbols[firstOptional:])
 	if err := d.call(initialize, 0); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
@@ -172,9 +173,6 @@ func open(library string) (*driver, error) {
 //
 //go:uintptrescapes
 func (d *driver) call(f function, arguments ...uintptr) error {
-	if d.symbols[f] == 0 {
-		return fmt.Errorf("the driver has no %s", names[f])
-	}
 	if code := int32(invoke(d.symbols[f], arguments...)); code != 0 {
 		return d.status(f, int(code))
 	}

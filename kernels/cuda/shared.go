@@ -44,6 +44,9 @@ const sizeInKey = len(fdshare.Ticket{})
 // OpenShared.
 func (d *Device) AllocShared(bytes int) (*SharedMemory, Key, error) {
 	var key Key
+	if d.incomplete != nil {
+		return nil, key, d.incomplete
+	}
 	m := &SharedMemory{device: d}
 	if err := m.create(uintptr(max(bytes, 1))); err != nil {
 		return nil, key, fmt.Errorf("share %d bytes with other processes: %w", bytes, firstError(err, m.Close()))
@@ -78,6 +81,9 @@ func (m *SharedMemory) create(bytes uintptr) (err error) {
 // OpenShared maps memory from another process's AllocShared. The memory must be on this device or on one with peer
 // access to it, and the process must be in the same network namespace.
 func (d *Device) OpenShared(key Key) (*SharedMemory, error) {
+	if d.incomplete != nil {
+		return nil, d.incomplete
+	}
 	m := &SharedMemory{device: d, bytes: uintptr(binary.LittleEndian.Uint64(key[sizeInKey:]))}
 	if err := m.open(fdshare.Ticket(key[:sizeInKey])); err != nil {
 		return nil, fmt.Errorf("open memory of another process: %w", firstError(err, m.Close()))

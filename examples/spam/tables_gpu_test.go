@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"slices"
@@ -83,7 +84,7 @@ func TestInfiniteGradientsOfRanksOnGPU(t *testing.T) {
 	library, _ := cudatest.Library(t, os.Getenv)
 	said, errs := startRanks(t, 2, lookingUp+"=infinite", "GORUN_DEVICE=cuda", "GORUN_CUDA_DRIVER="+library)
 	for rank, text := range said {
-		if errs[rank] == nil || !strings.Contains(text, "the gradient of 0.weight") {
+		if errs[rank] == nil || !strings.Contains(errs[rank].Error(), "the gradient of 0.weight") {
 			t.Errorf("rank %d ends with %v and says %q, want an error about the gradient of 0.weight", rank, errs[rank], text)
 		}
 	}
@@ -239,25 +240,29 @@ func runRanks(t *testing.T, size int, environment ...string) [][]float64 {
 	return numbers
 }
 
-// startRanks returns what each rank has printed, and how it has ended.
+// startRanks returns each rank's standard output, and its failure together with its standard error.
 func startRanks(t *testing.T, size int, environment ...string) (said []string, errs []error) {
 	t.Helper()
 	free, err := ports.Free("127.0.0.1", 1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ranks, out := make([]*exec.Cmd, size), make([]bytes.Buffer, size)
+	ranks, out, messages := make([]*exec.Cmd, size), make([]bytes.Buffer, size), make([]bytes.Buffer, size)
 	for i := range ranks {
 		ranks[i] = exec.CommandContext(t.Context(), os.Args[0])
 		ranks[i].Env = append(os.Environ(), "RANK="+strconv.Itoa(i), "WORLD_SIZE="+strconv.Itoa(size), "MASTER_ADDR=127.0.0.1", "MASTER_PORT="+strconv.Itoa(free[0]))
 		ranks[i].Env = append(ranks[i].Env, environment...)
-		ranks[i].Stdout, ranks[i].Stderr = &out[i], &out[i]
+		ranks[i].Stdout, ranks[i].Stderr = &out[i], &messages[i]
 		if err := ranks[i].Start(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for i, rank := range ranks {
-		errs = append(errs, rank.Wait())
+		err := rank.Wait()
+		if err != nil {
+			err = fmt.Errorf("%w: %s", err, &messages[i])
+		}
+		errs = append(errs, err)
 		said = append(said, out[i].String())
 	}
 	return said, errs

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/worker/internal/rankgpu"
+	"github.com/gorun-ml/gorun/worker/program"
 )
 
 // fallBackToCPU reports that this rank trains on the CPU although --device asks for a GPU. With --require-gpu, it
@@ -43,6 +44,20 @@ func (s *Session) checkUnusedGPU() error {
 	}
 	return s.p.fallBackToCPU("--device cuda has no effect, because this program computes its own steps on the CPU: " +
 		"only a worker.State with a Model runs on a GPU")
+}
+
+// compiledForCPU reports whether the model runs on the CPU although this rank has a GPU.
+func (p *process) compiledForCPU(st *State) bool {
+	return p.gpu != nil && st.Model.(DeviceModel).Device() != program.Device(p.gpu)
+}
+
+// checkCompiledDevice reports a fallback if the compiled model doesn't use this rank's GPU.
+func (p *process) checkCompiledDevice(st *State) error {
+	if !p.compiledForCPU(st) {
+		return nil
+	}
+	st.noticed = st.noticed || !st.needsCPU() // the reason is the model's notice
+	return p.fallBackToCPU(st.fallbackReason())
 }
 
 // fallbackReason explains why the model was compiled for the CPU although a GPU is open.

@@ -42,6 +42,10 @@ func (p *process) openDevice(st *State) error {
 		return p.fallBackToCPU(fmt.Sprintf("%T cannot run on a GPU", st.Model))
 	}
 	gpu, err := p.assignment.Prepare(p.device)
+	if p.mayUseCPU(err) { // claimDevice reports it, unless this process remains a spare
+		p.unclaimed = true
+		return nil
+	}
 	p.unclaimed = gpu != nil
 	return p.handleOpenError(err)
 }
@@ -71,13 +75,18 @@ func (p *process) hasGPU() bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
+// mayUseCPU reports whether opening a GPU has failed in a way that --device auto tolerates.
+func (p *process) mayUseCPU(err error) bool {
+	return errors.Is(err, device.ErrNone) && p.device.Kind != control.DeviceCUDA
+}
+
 // handleOpenError decides what follows if no GPU could be opened. It returns nil if the rank may use the CPU.
 func (p *process) handleOpenError(err error) error {
 	required := p.device.Kind == control.DeviceCUDA
 	switch {
 	case err != nil && required && !device.Gone(err):
 		return BadInput(fmt.Errorf("--device cuda: %w", adviseOnGPUMemory(err)))
-	case errors.Is(err, device.ErrNone) && !required:
+	case p.mayUseCPU(err):
 		return p.fallBackToCPU(fmt.Sprintf("a rank on %s trains on the CPU: %v", p.self.Host, err))
 	}
 	return adviseOnGPUMemory(err)
@@ -99,7 +108,7 @@ func (p *process) gpuAccess() rankgpu.Access {
 			return nil, nil
 		}
 		gpu, err := p.assignment.Prepare(p.device)
-		if err == nil {
+		if err == nil || p.mayUseCPU(err) {
 			awaitRank()
 			gpu, err = p.assignment.Claim(p.device)
 		}
@@ -163,7 +172,7 @@ func (p *process) placeState(st *State, onGPU bool) (err error) {
 
 // Device returns the device that the model runs on: "cpu", or the GPU's index and name.
 func (s *Session) Device() string {
-	if s.p.gpu == nil || s.st.Model.(DeviceModel).Device() != program.Device(s.p.gpu) {
+	if s.p.gpu == nil || s.p.compiledForCPU(s.st) {
 		return control.DeviceCPU
 	}
 	return s.p.gpu.String()
@@ -175,9 +184,8 @@ func (s *Session) placeState() error {
 	if p.gpu == nil {
 		return nil
 	}
-	if s.Device() == control.DeviceCPU {
-		s.st.noticed = s.st.noticed || !s.st.needsCPU() // the reason is the model's notice
-		return errors.Join(p.fallBackToCPU(s.st.fallbackReason()), p.placeState(s.st, false))
+	if p.compiledForCPU(s.st) {
+		return errors.Join(p.checkCompiledDevice(s.st), p.placeState(s.st, false))
 	}
 	if s.gen.ID == 1 {
 		s.describeGPU()

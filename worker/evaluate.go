@@ -155,7 +155,7 @@ func (e *evaluator) compileForEvaluation() error {
 		}
 	}
 	e.compiler.describeChunks()
-	return nil
+	return e.p.checkCompiledDevice(e.st)
 }
 
 // sumShare runs the model on this rank's share of the evaluation's samples, and returns the accumulated values in the

@@ -53,7 +53,7 @@ type process struct {
 
 	device     control.Device // the requested device
 	assignment rankgpu.Assignment
-	unclaimed  bool        // a GPU is open, but this process has no rank yet
+	unclaimed  bool        // this process will claim a GPU when it gets a rank
 	gpu        *device.GPU // the model's GPU; nil on the CPU
 	fallbacks  sync.Map    // the reasons that fallBackToCPU has reported
 

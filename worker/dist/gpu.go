@@ -14,6 +14,9 @@ type jobGPU struct {
 	known  chan struct{} // closed when access is set
 	device *device.GPU
 	opened bool
+
+	backward bool // a compiled machine has computed a gradient
+	fellBack bool // a fallback to the CPU has been reported
 }
 
 // openGPU returns this rank's GPU, or nil if it computes on the CPU.
@@ -38,7 +41,11 @@ func (*snapshot) OpensGPU() {}
 // checkUnusedGPU reports a fallback if the job was given GPUs and has computed its gradients without them. The process
 // must have joined the job.
 func (j *Job) checkUnusedGPU() {
-	if j.gpu.access.Required && !j.gpu.opened {
+	switch g := &j.gpu; {
+	case g.fellBack:
+	case g.device != nil && !g.backward:
+		j.fallBackToCPU("this program computes its gradients on the CPU, because job.Machine compiles only its other graphs")
+	case g.access.Required && !g.opened:
 		j.fallBackToCPU("--device cuda has no effect, because this program computes its steps on the CPU: " +
 			"only a graph that job.Machine or job.Float32Machine compiles runs on a GPU")
 	}
@@ -46,6 +53,7 @@ func (j *Job) checkUnusedGPU() {
 
 // fallBackToCPU warns that a graph doesn't run on the GPU. With --require-gpu, it ends the process.
 func (j *Job) fallBackToCPU(reason string) {
+	j.gpu.fellBack = true
 	if !j.closed {
 		j.checkGPU(j.gpu.access.FallBack(reason))
 	}

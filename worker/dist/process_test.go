@@ -32,6 +32,9 @@ func TestMain(m *testing.M) {
 		trainCompiled(job, fault == "compiled, kill")
 		return
 	}
+	if fault == "other graph" {
+		newRegression(G.Float32, batch, 1, nil).compile(job)
+	}
 	weights := usual(job, G.Float64, adam(), func(_ *regression, b Batch) {
 		if b.Step != 5 || b.Discarded {
 			return

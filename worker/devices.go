@@ -123,10 +123,9 @@ func (st *State) needsCPU() bool {
 	return !st.updatesOnGPU() && len(sparseParams(st.Model)) > 0
 }
 
-// updatesOnGPU reports whether the optimizer can run on a GPU. One that orthogonalizes its updates, as Muon does,
-// cannot, because there are no GPU kernels for that. Neither can a sharded optimizer.
+// updatesOnGPU reports whether the optimizer can run on a GPU. A sharded optimizer cannot.
 func (st *State) updatesOnGPU() bool {
-	return implements[DeviceOptimizer](st.Optimizer) && !st.sharded() && tensor.MatricesOf(st.Optimizer) == nil
+	return implements[DeviceOptimizer](st.Optimizer) && !st.sharded()
 }
 
 // rounding returns the precision of matrix multiplication inputs on a GPU.
@@ -203,12 +202,8 @@ func (s *Session) describeGPU() {
 	if s.st.rounding() == cuda.Exact {
 		s.Log("note: the tensor cores are unused: set State.TF32 or State.BFloat16 to use them")
 	}
-	const copies = "so each step copies the gradients to the CPU for the update, and the weights back"
-	switch {
-	case tensor.MatricesOf(s.st.Optimizer) != nil:
-		s.Log("note: Muon has no GPU kernels, %s", copies)
-	case !s.st.updatesOnGPU():
-		s.Log("note: the optimizer cannot run on the GPU, %s", copies)
+	if !s.st.updatesOnGPU() {
+		s.Log("note: the optimizer cannot run on the GPU, so each step copies the gradients to the CPU for the update, and the weights back")
 	}
 }
 
@@ -220,8 +215,12 @@ func newPlacement(gpu *device.GPU, st *State) (*gradsync.Placement, error) {
 	}
 	frozen, _ := st.base()
 	p, err := gradsync.NewPlacement(gpu, internalTensors(slices.Concat(st.Model.Params(), st.optimizer)), internalTensors(frozen))
-	if err == nil {
-		st.Optimizer.(DeviceOptimizer).RunOn(gpu)
+	if o := tensor.MatricesOf(st.Optimizer); o != nil && err == nil {
+		err = p.Reserve(o.Scratch())
 	}
-	return p, err
+	if err != nil {
+		return nil, errors.Join(err, p.Close())
+	}
+	st.Optimizer.(DeviceOptimizer).RunOn(gpu)
+	return p, nil
 }

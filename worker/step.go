@@ -162,6 +162,9 @@ func (x *stepper) connectShards(rank int) {
 			Optimizer: o, Grads: x.reducer.Grads(), Groups: x.groups, Spare: x.spare(), Owners: x.assignment.Owners[x.Coordinate],
 			Out: out, In: in, Timer: &x.timings, Activity: x.doing,
 		})
+		if p := x.st.placement; p != nil {
+			x.directions.GPU = p.GPU()
+		}
 	}
 }
 

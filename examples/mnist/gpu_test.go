@@ -164,6 +164,24 @@ func TestShardedOnGPU(t *testing.T) {
 	}
 }
 
+// One rank orthogonalizes the hidden matrix. The others need its result, on a GPU or on the CPU.
+func TestMuonOnGPUsSurvivesAKill(t *testing.T) {
+	const batch, samples, steps = 48, 384, 8
+	began(t, "", "-muon", "-hidden", "8")
+	onCPU := runJob(t, 3, batch, samples, 1, nil)
+	for name, script := range map[string]string{"all ranks": "", "some ranks": `[ "$RANK" = 1 ] && export GORUN_DEVICE=cpu`} {
+		t.Run(name, func(t *testing.T) {
+			onGPU(t, script)
+			killed := runJob(t, 3, batch, samples, 1, &fault{rank: 0, step: 4})
+			killed.follows(t, onCPU, steps, 1e-4)
+			killed.check(t, 3, batch, samples, 1)
+			if !strings.Contains(killed.said, "generation 2: ") || strings.Contains(killed.said, "cannot run on the GPU") {
+				t.Errorf("want a second generation, and the optimizer on the GPU:\n%s", killed.said)
+			}
+		})
+	}
+}
+
 // Steps in parts, and gradients in 16 bits, are what they are on processors, also where a rank
 // is killed.
 func TestPartsAndWireOnGPU(t *testing.T) {

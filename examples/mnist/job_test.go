@@ -55,6 +55,7 @@ func TestMain(m *testing.M) {
 	flag.IntVar(&infinite, "infinite", -1, "")
 	flag.IntVar(&bucket, "bucket", 0, "")
 	flag.BoolVar(&normalised, "normalised", false, "")
+	flag.BoolVar(&muon, "muon", false, "")
 	flag.BoolVar(&sharded, "sharded", false, "")
 	flag.BoolVar(&cpuOnly, "cpu-only", false, "")
 	flag.IntVar(&doomed, "doomed", -1, "")
@@ -75,6 +76,7 @@ var (
 	// normalised has a layer whose moments the ranks add up in the midst of a pass, and parameters of
 	// one number.
 	normalised bool
+	muon       bool
 	sharded    bool // each rank has a part of the optimizer's memory
 	cpuOnly    bool // the model has an operator without a GPU kernel
 	doomed     int  // the rank that the test will kill
@@ -134,6 +136,9 @@ func recordedTraining(ctx context.Context, dir string, samples int) error {
 	defer f.Close()
 	lines := json.NewEncoder(f) // not buffered: what is written outlives a kill
 	state := &worker.State{Model: model, Optimizer: &optimizer.SGD{Momentum: 0.9}, Rate: worker.Constant(*rate), Accumulate: parts, Wire: wires[wire], ClipNorm: clip, BucketBytes: bucket, ShardOptimizer: sharded}
+	if muon {
+		state.Optimizer, state.Rate = &optimizer.Muon{}, worker.Constant(0.01)
+	}
 	read := func(sample int, in ...[]float32) error {
 		err := data.Row(sample, in...)
 		if sample == infinite {

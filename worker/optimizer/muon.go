@@ -15,11 +15,12 @@ import (
 // between them. The zero value can replace AdamW at the same learning rate.
 //
 // It differs from torch.optim.Muon in these ways:
-//   - The Newton-Schulz iterations use float32 instead of bfloat16.
+//   - The Newton-Schulz iterations use float32 instead of bfloat16. On a GPU, they follow State.TF32 and
+//     State.BFloat16.
 //   - The default rate adjustment is MatchRMSAdamW instead of Original, so that one rate suits all parameters.
 //   - It accepts convolution filters, as matrices with one row per filter.
 //
-// The ranks of a job divide the Newton-Schulz iterations among them. The update always runs on the CPU.
+// The ranks of a job divide the Newton-Schulz iterations among them.
 type Muon struct {
 	Momentum     float64    // 0 means 0.95
 	NoNesterov   bool       // PyTorch's nesterov=False
@@ -51,6 +52,7 @@ type Muon struct {
 	directions     [][]float32 // by position in hidden
 	ready          bool        // directions are final for the next step
 	iterations     newtonSchulz
+	gpuScratch     []float32 // only its GPU copy is used
 }
 
 // A RateAdjustment scales Muon's learning rate for each matrix by the matrix's shape. It is PyTorch's adjust_lr_fn.
@@ -139,11 +141,11 @@ func (o *Muon) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 func (o *Muon) Another() worker.Optimizer {
 	c := *o
 	c.memory, c.AdamW.memory = o.another(), o.AdamW.another()
-	c.matrices, c.directions, c.ready, c.iterations = nil, nil, false, newtonSchulz{}
+	c.matrices, c.directions, c.gpuScratch, c.ready, c.iterations = nil, nil, nil, false, newtonSchulz{}
 	return &c
 }
 
-// RunOn makes later updates run on u, which must work on host memory. A worker.State never moves Muon to a GPU.
+// RunOn makes later updates run on u, which is the CPU or a GPU.
 func (o *Muon) RunOn(u optim.Unit) { o.unit, o.AdamW.unit = u, u }
 
 // Relocate replaces the memory of each of the optimizer's moments with the slice that move returns for it.
@@ -177,8 +179,9 @@ func (o *Muon) StepRows(rate, factor float64, params, grads []worker.Tensor, row
 	for k, i := range hidden.indices {
 		grad := floats(grads[i])
 		if !o.ready {
-			o.Matrices().Propose(i, factor, grad)
-			o.Matrices().Orthogonalize(nil, o.matrices[i], o.directions[k])
+			if err := (*muonMatrices)(o).computeDirection(i, factor, grad); err != nil {
+				return err
+			}
 		}
 		o.unit.SGD(toward(factor, 1-o.Momentum), o.moments[0][k], optim.Gradient{Data: grad})
 		u := optim.SGD{Factor: float32(o.AdjustRate.factor(o.matrices[i])), Decay: float32(o.decay(k, o.WeightDecay)), Rate: float32(rate)}

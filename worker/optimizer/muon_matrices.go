@@ -49,13 +49,28 @@ func (o *muonMatrices) Direction(param int) []float32 { return o.directions[o.sl
 // It leaves the momentum buffer m unchanged; the step later sets it to m' = μ·m + (1−μ)·g, where μ is Momentum. The
 // direction is m' or, with Nesterov momentum, μ·m' + (1−μ)·g = μ²·m + (1−μ²)·g.
 func (o *muonMatrices) Propose(param int, factor float64, grad []float32) {
+	direction := o.Direction(param)
+	copy(direction, o.moments[0][o.slots[param]])
+	toward(factor, o.gradientShare()).Update(direction, grad)
+}
+
+// gradientShare returns the coefficient of the gradient in a direction.
+func (o *muonMatrices) gradientShare() float64 {
 	kept := o.Momentum
 	if !o.NoNesterov {
 		kept *= o.Momentum
 	}
-	direction := o.Direction(param)
-	copy(direction, o.moments[0][o.slots[param]])
-	toward(factor, 1-kept).Update(direction, grad)
+	return 1 - kept
+}
+
+// computeDirection computes the final direction of a matrix without other ranks.
+func (o *muonMatrices) computeDirection(param int, factor float64, grad []float32) error {
+	if o.gpu() != nil {
+		return o.Launch(param, factor, grad)
+	}
+	o.Propose(param, factor, grad)
+	o.Orthogonalize(nil, o.matrices[param], o.Direction(param))
+	return nil
 }
 
 func (o *muonMatrices) Ready() { o.ready = true }

@@ -38,13 +38,21 @@ func Open(gpu GPU) (*cuda.Stream, Resolver) {
 // UsesBLAS reports whether gpu multiplies matrices with cuBLAS.
 func UsesBLAS(gpu GPU) bool { return gpu.self().usesBLAS }
 
-// Memory returns the free and the total bytes of gpu, across all processes.
-func Memory(gpu GPU) (free, total uint64, err error) {
+// Do calls f on a thread on which the context of gpu is current.
+func Do(gpu GPU, f func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	d := gpu.self().device
-	if err := d.Attach(); err != nil {
-		return 0, 0, err
+	if err := gpu.self().device.Attach(); err != nil {
+		return err
 	}
-	return d.Room()
+	return f()
+}
+
+// Memory returns the free and the total bytes of gpu, across all processes.
+func Memory(gpu GPU) (free, total uint64, err error) {
+	err = Do(gpu, func() error {
+		free, total, err = gpu.self().device.Room()
+		return err
+	})
+	return free, total, err
 }

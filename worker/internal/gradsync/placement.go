@@ -21,6 +21,7 @@ type Placement struct {
 	gpu           *device.GPU
 	tensors       []tensor.Tensor // mirrored on the GPU
 	frozen        []tensor.Tensor // also mirrored, but uploaded only once
+	scratch       []tensor.Tensor // also mirrored, but never copied
 	onDevice      bool
 	peerAccessErr error // why peer access between the GPUs is unavailable, or nil
 }
@@ -48,6 +49,21 @@ func NewPlacement(gpu *device.GPU, trained, frozen []tensor.Tensor) (*Placement,
 		}
 	}
 	return p, nil
+}
+
+// GPU returns the device that has the copies.
+func (p *Placement) GPU() *device.GPU { return p.gpu }
+
+// Reserve allocates GPU copies of arrays that hold nothing between steps.
+func (p *Placement) Reserve(arrays [][]float32) error {
+	for _, x := range arrays {
+		t := tensor.Tensor{Data: kernels.Of(x)}
+		if err := p.gpu.Hold(t.Data.Bytes); err != nil {
+			return err
+		}
+		p.scratch = append(p.scratch, t)
+	}
+	return nil
 }
 
 // MoveToDevice uploads the parameters and optimizer state if necessary, and makes the GPU's copy the authoritative
@@ -121,9 +137,9 @@ func (p *Placement) Close() error {
 		return nil
 	}
 	var errs []error
-	for _, t := range slices.Concat(p.tensors, p.frozen) {
+	for _, t := range slices.Concat(p.tensors, p.frozen, p.scratch) {
 		errs = append(errs, p.gpu.Release(t.Data.Bytes))
 	}
-	p.tensors, p.frozen = nil, nil
+	p.tensors, p.frozen, p.scratch = nil, nil, nil
 	return errors.Join(errs...)
 }

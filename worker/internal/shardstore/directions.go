@@ -19,12 +19,19 @@ type DirectionsConfig struct {
 	// Optimizer is the program's own instance. It orthogonalizes, and it updates the parameters with the rule PerHost.
 	Optimizer tensor.MatrixOptimizer
 	Grads     []tensor.Tensor // the summed gradients of the model's parameters
+	GPU       Mirrors         // nil if the optimizer runs on the CPU
 	Groups    *groups.Groups
 	Spare     bool
 	Owners    []int      // by parameter: the replica that owns it, if it is sharded
 	Out, In   []mesh.Key // the shards that this rank relays to a backup, and those that it backs up
 	Timer     *steptime.Timer
 	Activity  *steptime.Activity
+}
+
+// Mirrors copies host arrays to and from their copies on a GPU.
+type Mirrors interface {
+	Upload(x []float32) error
+	Download(x []float32) error
 }
 
 // Directions computes the update directions of an optimizer that works on whole matrices, such as Muon. Each matrix is
@@ -135,11 +142,7 @@ func (d *Directions) Compute(factor float64) error {
 	defer d.mark(steptime.Comm, steptime.Works)
 	for i := 0; i < len(d.all) && d.Groups.Data.Size() > 1; i++ {
 		m := &d.all[i]
-		to := m.direction
-		if m.optimizer == nil {
-			to = d.rest[:m.Len]
-		}
-		if err := d.Groups.Data.Broadcast(kernels.Of(to), m.owner); err != nil {
+		if err := d.broadcast(m); err != nil {
 			return fmt.Errorf("the update direction of %s: %w", m.Name, err)
 		}
 	}
@@ -154,8 +157,38 @@ func (d *Directions) Compute(factor float64) error {
 	return nil
 }
 
+// broadcast sends the direction of m from its owner to the data-parallel peers.
+func (d *Directions) broadcast(m *matrix) error {
+	peers, to := d.Groups.Data, m.direction
+	if m.optimizer == nil {
+		to = d.rest[:m.Len]
+	}
+	if err := peers.Broadcast(kernels.Of(to), m.owner); err != nil || d.GPU == nil || m.owner == peers.Rank() {
+		return err
+	}
+	return d.GPU.Upload(to)
+}
+
+// computeOwnOnGPU is computeOwn for an optimizer that runs on a GPU. It downloads the directions if peers need them.
+func (d *Directions) computeOwnOnGPU(factor float64) error {
+	for _, m := range d.own {
+		err := m.optimizer.Launch(m.param, factor, m.grad)
+		if err == nil && d.Groups.Data.Size() > 1 {
+			err = d.GPU.Download(m.direction)
+		}
+		if err != nil {
+			return fmt.Errorf("the update direction of %s: %w", m.Name, err)
+		}
+		d.Activity.Set(steptime.Works) // restarts the stall timer
+	}
+	return nil
+}
+
 // computeOwn computes the directions that this replica is responsible for.
 func (d *Directions) computeOwn(factor float64) error {
+	if d.GPU != nil {
+		return d.computeOwnOnGPU(factor)
+	}
 	for _, m := range d.own {
 		m.optimizer.Propose(m.param, factor, m.grad)
 	}

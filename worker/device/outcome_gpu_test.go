@@ -1,0 +1,139 @@
+//go:build gpu
+
+package device_test
+
+import (
+	"context"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/kernels/cuda/cudatest"
+	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/model"
+	"github.com/gorun-ml/gorun/worker/nn"
+	"github.com/gorun-ml/gorun/worker/optimizer"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A setup returns a new State on each call.
+type setup func(t *testing.T) *worker.State
+
+func (s setup) with(change func(*worker.State)) setup {
+	return func(t *testing.T) *worker.State {
+		st := s(t)
+		change(st)
+		return st
+	}
+}
+
+func newState(t *testing.T, net nn.Net) *worker.State {
+	m, err := model.Of(net)
+	must(t, err)
+	return &worker.State{Model: m, Optimizer: &optimizer.SGD{}, Rate: worker.Constant(0.02)}
+}
+
+// readSample generates values from 4 to 11, as tokens or pixels, with targets of 0 and 1.
+func readSample(sample int, inputs ...[]float32) error {
+	random := rand.New(rand.NewPCG(uint64(sample), 0))
+	for i := range inputs[0] {
+		inputs[0][i] = float32(4 + random.IntN(8))
+	}
+	for i := range inputs[1] {
+		inputs[1][i] = float32((sample + i) % 2)
+	}
+	return nil
+}
+
+// selectDevice sets the variables behind --device and --require-gpu.
+func selectDevice(t *testing.T, device, required string) {
+	library, _ := cudatest.Library(t, os.Getenv)
+	t.Setenv("GORUN_CUDA_DRIVER", library)
+	t.Setenv("GORUN_DEVICE", device)
+	t.Setenv("GORUN_REQUIRE_GPU", required)
+}
+
+func hostWeights(st *worker.State) (all []float32) {
+	for _, p := range st.Model.Params() {
+		all = append(all, kernels.As[float32](p.Data)...)
+	}
+	return all
+}
+
+// A result is what a model has after two steps.
+type result struct {
+	weights, outputs []float32
+	device           string
+	staleOnHost      bool // a step left the host's weights as they were
+}
+
+func (r *result) evaluate(_ context.Context, s *worker.Session) error {
+	_, err := s.Evaluate(2, readSample, func(_ int, output []float32) float64 {
+		r.outputs = append(r.outputs, output...)
+		return 0
+	})
+	return err
+}
+
+func train(t *testing.T, st *worker.State) (r result, err error) {
+	err = worker.Run(t.Context(), st, func(ctx context.Context, s *worker.Session) error {
+		for step := range s.Steps(worker.Sampler{Samples: 4, Batch: 2, Epochs: 1}) {
+			before := hostWeights(st)
+			if _, err := s.Train(step, readSample); err != nil {
+				return err
+			}
+			r.staleOnHost = r.staleOnHost || slices.Equal(hostWeights(st), before)
+		}
+		r.weights, r.device = hostWeights(st), s.Device()
+		return r.evaluate(ctx, s)
+	})
+	return r, err
+}
+
+// An outcome says where a model runs under --device cuda, and what shows that.
+type outcome struct{ passes, update, check string }
+
+// observe trains on the GPU and on the CPU, and fails the test if the results differ.
+func observe(t *testing.T, newState setup) outcome {
+	selectDevice(t, "cuda", "false")
+	got, err := train(t, newState(t))
+	if err != nil && strings.Contains(err.Error(), "cannot be combined with --device cuda") {
+		return outcome{"refused", "refused", "`--device cuda` fails"}
+	}
+	must(t, err)
+	if got.device == "cpu" {
+		selectDevice(t, "cuda", "true")
+		_, trainErr := train(t, newState(t))
+		evaluateErr := worker.Run(t.Context(), newState(t), new(result).evaluate)
+		for what, err := range map[string]error{"training": trainErr, "evaluation": evaluateErr} {
+			if err == nil || !strings.Contains(err.Error(), "--require-gpu: ") {
+				t.Errorf("%s on the CPU returned %v, want an error about --require-gpu", what, err)
+			}
+		}
+		return outcome{"CPU", "CPU", "`--require-gpu` fails"}
+	}
+	selectDevice(t, "cpu", "false")
+	want, err := train(t, newState(t))
+	must(t, err)
+	if want.staleOnHost {
+		t.Error("a step on the CPU changed no weight")
+	}
+	weights, outputs := approx.MaxRelDiff(got.weights, want.weights, 0), approx.MaxRelDiff(got.outputs, want.outputs, 0)
+	if !(weights < 1e-4 && outputs < 1e-4) {
+		t.Errorf("the weights differ from the CPU's by %g, and the outputs by %g", weights, outputs)
+	}
+	if got.staleOnHost {
+		return outcome{"GPU", "GPU", "matches the CPU"}
+	}
+	return outcome{"GPU", "CPU", "matches the CPU"}
+}

@@ -133,7 +133,7 @@ var suites = []suite{
 			{"onnxruntime", "scripts/interop/onnxruntime", 20 * time.Minute, slices.Concat(compiler, npm)},
 			{"onnxcheck", "scripts/interop/onnxcheck", 15 * time.Minute, slices.Concat(maker, debianTorch, []prerequisite{pythonModule("onnx", "python3-onnx")})},
 			{"onnx", "scripts/interop/onnx", 20 * time.Minute, pip},
-			{"pretrained", "scripts/interop/pretrained", 30 * time.Minute, slices.Concat(pip, web, micromamba)},
+			{"pretrained", "scripts/interop/pretrained", 30 * time.Minute, slices.Concat(pip, compiler, web, micromamba)},
 		},
 	},
 	{

@@ -21,6 +21,7 @@
 //   - faulty, busy: bit masks of the devices that can't be opened, and of those that another program uses
 //   - strangers, unmapped: processes cannot open each other's memory
 //   - iommu: opening another process's memory yields the wrong memory
+//   - dry: launches and copies are checked and counted but not executed, so device memory takes no host memory
 package cudatest
 
 import (

@@ -1,6 +1,7 @@
 // The functions of NVIDIA's driver that package cuda calls, without a device. Their results
 // are CUresult's numbers. What they are given is checked, as far as a device would mind.
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -57,6 +58,7 @@ struct Orders {
 	long init = 0;      // the error that cuInit returns
 	long faulty = 0;    // a bit for each device that can't be opened
 	long busy = 0;      // a bit for each device of which another program uses half
+	long dry = 0;       // whether calls are only checked and counted
 } orders;
 
 std::atomic<long> launches, calls, handles, uploaded, downloaded;
@@ -77,7 +79,7 @@ void obey(const char *text) {
 	launches = calls = 0;
 	for (auto &d : devices)
 		d->error = 0;
-	const std::pair<const char *, long *> known[] = {{"devices", &orders.devices}, {"memory", &orders.memory}, {"delay", &orders.delay}, {"launch", &orders.launch}, {"lose", &orders.lose}, {"driver", &orders.driver}, {"strangers", &orders.strangers}, {"unmapped", &orders.unmapped}, {"iommu", &orders.iommu}, {"mode", &orders.mode}, {"init", &orders.init}, {"faulty", &orders.faulty}, {"busy", &orders.busy}};
+	const std::pair<const char *, long *> known[] = {{"devices", &orders.devices}, {"memory", &orders.memory}, {"delay", &orders.delay}, {"launch", &orders.launch}, {"lose", &orders.lose}, {"driver", &orders.driver}, {"strangers", &orders.strangers}, {"unmapped", &orders.unmapped}, {"iommu", &orders.iommu}, {"mode", &orders.mode}, {"init", &orders.init}, {"faulty", &orders.faulty}, {"busy", &orders.busy}, {"dry", &orders.dry}};
 	std::string rest = text ? text : "";
 	while (!rest.empty()) {
 		size_t end = std::min(rest.find(' '), rest.size());
@@ -119,6 +121,8 @@ int idle() { return captures ? captureUnsupported : ready(); }
 } // namespace
 
 void fake::work(Stream *s, Work w) {
+	if (orders.dry)
+		return;
 	Device *d = current;
 	s->add([=] {
 		if (!d->error)
@@ -152,9 +156,12 @@ API fakeHeld() {
 	return n;
 }
 
-// fakeUploaded and fakeDownloaded return the bytes that were copied since their last call.
-API fakeUploaded() { return uploaded.exchange(0); }
-API fakeDownloaded() { return downloaded.exchange(0); }
+// fakeUploaded and fakeDownloaded return the bytes that were copied since their last call, up to INT_MAX.
+API fakeUploaded() { return std::min<long>(uploaded.exchange(0), INT_MAX); }
+API fakeDownloaded() { return std::min<long>(downloaded.exchange(0), INT_MAX); }
+
+// fakeMegabytes returns the allocated memory of the first device.
+API fakeMegabytes() { return devices[0]->memory.used / 1000000; }
 
 API cuInit(unsigned) {
 	static std::once_flag once;
@@ -231,7 +238,8 @@ API cuDeviceTotalMem_v2(size_t *bytes, int device) {
 }
 
 API cuDeviceGetAttribute(int *value, int attribute, int) {
-	*value = attribute == 75 ? 8 : attribute == 76 ? 0 : attribute == 16 ? 2 : attribute == 20 ? orders.mode : 0;
+	const int multiprocessors = orders.dry ? 108 : 2; // a dry run gets the grids of an A100
+	*value = attribute == 75 ? 8 : attribute == 76 ? 0 : attribute == 16 ? multiprocessors : attribute == 20 ? orders.mode : 0;
 	return success;
 }
 
@@ -307,7 +315,7 @@ API cuModuleGetFunction(Kernel **function, Module *module, const char *name) {
 
 API cuMemAlloc_v2(uint64_t *p, size_t bytes) {
 	CHECK(idle());
-	*p = current->memory.allocate(bytes);
+	*p = current->memory.allocate(bytes, !orders.dry);
 	return *p ? success : outOfMemory;
 }
 
@@ -477,6 +485,8 @@ API cuMemUnmap(uint64_t p, size_t bytes) {
 API cuMemHostAlloc(void **p, size_t bytes, unsigned) {
 	CHECK(idle());
 	*p = aligned_alloc(4096, (bytes + 4095) & -4096);
+	if (orders.dry) // so that the loss, which is never copied here, is finite
+		memset(*p, 0, bytes);
 	handles++;
 	return success;
 }

@@ -40,14 +40,15 @@ uint64_t Memory::place(size_t pages) {
 	return at + pages + page > range + reserved ? 0 : at;
 }
 
-uint64_t Memory::allocate(size_t bytes) {
+uint64_t Memory::allocate(size_t bytes, bool poison) {
 	std::lock_guard<std::mutex> lock(mutex);
 	size_t pages = (bytes + page - 1) / page * page;
 	uint64_t at = used + pages > capacity ? 0 : place(pages);
 	if (!at)
 		return 0;
 	mprotect(real(at), pages, PROT_READ | PROT_WRITE);
-	memset(real(at), 0xFF, pages); // NaN, until somebody writes
+	if (poison)
+		memset(real(at), 0xFF, pages); // NaN, until somebody writes
 	used += pages;
 	// The end is where the border is, as near as vectors of 16 bytes allow.
 	uint64_t p = at + ((pages - bytes) & -16);

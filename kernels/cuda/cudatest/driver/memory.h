@@ -16,7 +16,7 @@ class Memory {
   public:
 	explicit Memory(size_t capacity);
 	~Memory();
-	uint64_t allocate(size_t bytes); // 0 where there is no room
+	uint64_t allocate(size_t bytes, bool poison = true); // 0 where there is no room
 	bool release(uint64_t p);
 	char *real(uint64_t p) const { return (char *)(p - range + numbers); }
 	bool has(uint64_t p) const { return p >= range && p < range + reserved; }

@@ -18,3 +18,8 @@ func (o convGradX) Launch(c *Launch) error {
 func (o convGradW) Launch(c *Launch) error {
 	return cuda.ConvolveGradientFilter(c.On, c.Out.At, c.In[0].At, c.In[1].At, o.of(c.In[0].Shape, c.Out.Shape))
 }
+
+// Launch runs the operator on a GPU.
+func (o ConvTranspose2D) Launch(c *Launch) error {
+	return convGradX{o.conv(), o.Height, o.Width}.Launch(c)
+}

@@ -1,11 +1,7 @@
 // Convolutions are products of matrices that are never built: a line of one is a patch of an
 // image, whose numbers are looked up as they are needed.
+#include "convolution.h"
 #include "product.h"
-
-// Convolution is its shape: the same as in conv.go.
-struct Convolution {
-	Word batch, in, out, h, w, kernelH, kernelW, strideH, strideW, paddingH, paddingW, dilationH, dilationW, groups, outH, outW;
-};
 
 // Divisor divides numbers below 2³¹ by one that was not known to the compiler, by a product
 // (Granlund and Montgomery 1994).

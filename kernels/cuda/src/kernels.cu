@@ -7,6 +7,7 @@
 #include "convolve.cu"
 #include "dropout.cu"
 #include "gather.cu"
+#include "im2col.cu"
 #include "loss.cu"
 #include "map.cu"
 #include "multiply.cu"

@@ -41,14 +41,16 @@ __device__ __forceinline__ void multiplyTile(int m, int n, int k, const float *a
 	Part part = {m, n, (int)blockIdx.y * tile, (int)blockIdx.x * tile, first, min(first + length, k)};
 	Matrix<float> left(a + product * stepA, lda, !transA);
 	Matrix<B> right(b + product * stepB, ldb, transB);
-	to.c += product * stepC;
-	if (parts > 1)
-		to = Result{scratch + blockIdx.z * (int64)m * n, nullptr, 1, 0, n, 0};
 	multiply<Tile, tile, tile>(left, right, part, [=](int row, int column, float sum) {
 		row += part.row;
 		column += part.column;
+		// Choosing the destination before the main loop would occupy registers there, and cause spills on sm_80.
+		Result result = to;
+		result.c += blockIdx.z * stepC;
+		if (parts > 1)
+			result = Result{scratch + blockIdx.z * (int64)m * n, nullptr, 1, 0, n, 0};
 		if (row < m && column < n)
-			to.set(row, column, sum);
+			result.set(row, column, sum);
 	});
 }
 

@@ -154,6 +154,7 @@ var suites = []suite{
 		steps: []step{
 			{"gpu", "scripts/accelerators gpu", 30 * time.Minute, compiler},
 			{"cu", "scripts/accelerators cu", 15 * time.Minute, slices.Concat(compiler, pip)},
+			{"ptxas", "scripts/accelerators ptxas", 15 * time.Minute, pip},
 			{"validation", "scripts/gpu try", 20 * time.Minute, slices.Concat(compiler, pip, []prerequisite{program("xz", "xz-utils")})},
 			{"openblas", "scripts/accelerators openblas", 15 * time.Minute, slices.Concat(compiler, openBLAS)},
 		},

@@ -5,22 +5,30 @@ import "github.com/gorun-ml/gorun/kernels/conv"
 // Convolve convolves x with filter, like conv.Forward. If bias is not 0, it adds one value per output channel. If
 // relu is set, it then applies ReLU.
 func Convolve(s *Stream, dst, x, filter, bias Pointer, relu bool, c conv.Shape) error {
-	return convolution(s, "convolve", c, c.Out, c.OutH()*c.OutW(), at(dst), at(x), at(filter), at(bias), whether(relu))
-}
-
-// ConvolveGradientX computes the gradient of x from the output gradient g.
-func ConvolveGradientX(s *Stream, dst, g, filter Pointer, c conv.Shape) error {
-	return convolution(s, "convolveGradientX", c, c.In, c.H*c.W, at(dst), at(g), at(filter))
-}
-
-// convolution launches the named convolution kernel. Each thread block computes a tile of 64 channels and 128
-// pixels.
-func convolution(s *Stream, kernel string, c conv.Shape, channels, pixels int, places ...argument) error {
 	if err := c.Check(); err != nil {
 		return err
 	}
-	g := grid{(c.Batch*pixels + 127) / 128, (channels/c.Groups + 63) / 64, c.Groups, 256}
-	return s.launch(s.device.rounded(kernel), g, shape(append(s.list[:0], places...), c)...)
+	list := append(s.list[:0], at(dst), at(x), at(filter), at(bias), whether(relu))
+	return s.launch(s.device.rounded("convolve"), convolutionGrid(c, c.Out, c.OutH()*c.OutW()), shape(list, c)...)
+}
+
+// ConvolveGradientX computes the gradient of x from the output gradient g. It splits the pixels by stride phase (see
+// Phase in src/convolve.cu), so it needs about as many multiplications as Convolve.
+func ConvolveGradientX(s *Stream, dst, g, filter Pointer, c conv.Shape) error {
+	if err := c.Check(); err != nil {
+		return err
+	}
+	height, width := (c.H-1)/c.Stride[0]+1, (c.W-1)/c.Stride[1]+1 // of the largest phase
+	tiles := convolutionGrid(c, c.In, height*width)
+	tiles.x *= min(c.Stride[0], c.H) * min(c.Stride[1], c.W)
+	list := append(s.list[:0], at(dst), at(g), at(filter))
+	return s.launch(s.device.rounded("convolveGradientX"), tiles, shape(list, c)...)
+}
+
+// convolutionGrid returns the grid for a result of channels × pixels per image. Each thread block computes a tile of
+// 64 channels and 128 pixels.
+func convolutionGrid(c conv.Shape, channels, pixels int) grid {
+	return grid{(c.Batch*pixels + 127) / 128, (channels/c.Groups + 63) / 64, c.Groups, 256}
 }
 
 // ConvolveGradientFilter computes the filter gradient from the output gradient g.

@@ -4,6 +4,7 @@ package cuda
 
 import (
 	"fmt"
+	"math"
 	"testing"
 
 	"github.com/gorun-ml/gorun/kernels/conv"
@@ -57,5 +58,52 @@ func TestConvolve(t *testing.T) {
 		conv.GradientFilter(&w, c, x, g, want)
 		b.must(ConvolveGradientFilter(b.stream, dst, px, pg, c))
 		b.near("gradient of the filter of "+name, b.get(dst, filters), doubles(want), 3*tolerance)
+	}
+}
+
+// The phases have 126 to 168 pixels, so some need one tile and others two.
+func TestConvolveGradientXCoversUnequalPhases(t *testing.T) {
+	b := start(t)
+	c := conv.Shape{Batch: 3, In: 67, Out: 5, H: 13, W: 22, KH: 3, KW: 4, Stride: [2]int{2, 3}, Padding: [2]int{1, 2}, Dilation: [2]int{1, 2}, Groups: 1}
+	filter, g := b.normals(c.Out*c.In*c.KH*c.KW), b.normals(c.Batch*c.Out*c.OutH()*c.OutW())
+	want := make([]float32, c.Batch*c.In*c.H*c.W)
+	for b.Rounding = range roundings {
+		conv.GradientX(new(conv.Workspace), c, round(g, b.Rounding), round(filter, b.Rounding), want)
+		dst := b.room(len(want))
+		b.must(ConvolveGradientX(b.stream, dst, b.put(g), b.put(filter), c))
+		b.near(fmt.Sprint("rounding ", b.Rounding), b.get(dst, len(want)), doubles(want), 5e-4)
+	}
+}
+
+// The filter of input channel i has a NaN at tap i. Because NaN·0 is NaN, each pixel that multiplies that tap by
+// anything becomes NaN, so the NaNs in the result count the multiplications for one channel.
+func TestConvolveGradientXSkipsStrideZeros(t *testing.T) {
+	b := start(t)
+	for _, c := range []conv.Shape{
+		{KH: 3, KW: 3, Stride: [2]int{1, 1}, Dilation: [2]int{1, 1}},
+		{KH: 3, KW: 3, Stride: [2]int{2, 2}, Dilation: [2]int{1, 1}, Padding: [2]int{1, 1}},
+		{KH: 1, KW: 2, Stride: [2]int{2, 3}, Dilation: [2]int{1, 1}},
+		{KH: 4, KW: 3, Stride: [2]int{3, 4}, Dilation: [2]int{2, 2}, Padding: [2]int{0, 3}},
+	} {
+		taps := c.KH * c.KW
+		c.Batch, c.In, c.Out, c.Groups, c.H, c.W = 1, taps, 1, 1, 12, 12
+		filter := b.normals(taps * taps)
+		for i := range taps {
+			filter[i*taps+i] = float32(math.NaN())
+		}
+		n := taps * c.H * c.W
+		for b.Rounding = range roundings {
+			dst := b.room(n)
+			b.must(ConvolveGradientX(b.stream, dst, b.put(b.normals(c.OutH()*c.OutW())), b.put(filter), c))
+			var got int
+			for _, x := range b.get(dst, n) {
+				if math.IsNaN(float64(x)) {
+					got++
+				}
+			}
+			if want := n / (c.Stride[0] * c.Stride[1]); got != want {
+				t.Errorf("%+v, rounding %d: %d multiplications, want %d", c, b.Rounding, got, want)
+			}
+		}
 	}
 }

@@ -25,28 +25,14 @@ struct Filter {
 	__device__ __forceinline__ float at(Line line, int k) const { return line[k]; }
 };
 
-// Across has them for each channel of the input.
-struct Across {
-	typedef const float *Line;
-	static const bool deep = true;
-	const float *numbers;
-	int places, length; // of a filter's channel, and of all
-	Divisor byPlaces;
-
-	__device__ __forceinline__ Line line(int channel) const { return numbers + channel * places; }
-	__device__ __forceinline__ float at(Line line, int k) const {
-		int channel = byPlaces.quotient(k);
-		return line[channel * length + k - channel * places];
-	}
-};
-
 // Taps are the places of a filter on the pixels that it covers.
 struct Taps {
 	Divisor byPlaces, byWidth;
 	int places, width, dilationH, dilationW;
 
-	__device__ explicit Taps(const Convolution &c)
-		: byPlaces(c.kernelH * c.kernelW), byWidth(c.kernelW), places(c.kernelH * c.kernelW), width(c.kernelW), dilationH(c.dilationH), dilationW(c.dilationW) {}
+	__device__ Taps(int height, int width, int dilationH, int dilationW)
+		: byPlaces(max(height * width, 1)), byWidth(max(width, 1)), places(height * width), width(width), dilationH(dilationH), dilationW(dilationW) {}
+	__device__ explicit Taps(const Convolution &c) : Taps(c.kernelH, c.kernelW, c.dilationH, c.dilationW) {}
 	// to finds the channel of number k of a filter, and how far down and across it looks.
 	__device__ __forceinline__ void to(int k, int &channel, int &y, int &x) const {
 		channel = byPlaces.quotient(k);
@@ -82,31 +68,66 @@ struct Patches {
 	}
 };
 
-// Origins are the numbers of the result that each pixel of the input has a part in.
-struct Origins {
+// Phase is the input pixels of one axis that are equal modulo the stride. They all meet the same taps of
+// the filter, so their gradient is a dense convolution with only those taps. For i < pixels and j < taps,
+//
+//	pixel first + i·stride meets tap firstTap + j·tapStep in output firstOutput + i - j·outputStep.
+//
+// A phase may have no taps, as when the kernel is smaller than the stride.
+struct Phase {
+	int first, pixels, taps, firstTap = 0, tapStep = 1, firstOutput, outputStep;
+
+	__device__ Phase(int first, int size, int kernel, int stride, int padding, int dilation) : first(first), pixels((size - first - 1) / stride + 1) {
+		while (firstTap < kernel && (first + padding - firstTap * dilation) % stride != 0)
+			firstTap++;
+		while (tapStep < kernel && tapStep * dilation % stride != 0)
+			tapStep++;
+		taps = (kernel - firstTap + tapStep - 1) / tapStep;
+		firstOutput = (first + padding - firstTap * dilation) / stride;
+		outputStep = tapStep * dilation / stride;
+	}
+};
+
+// PhaseFilter loads the weights at a phase's taps, for each input channel of a group.
+struct PhaseFilter {
+	typedef const float *Line;
+	static const bool deep = true;
+	const float *numbers;
+	int places, length; // weights per channel of a filter, and per filter
+	Taps taps;
+
+	__device__ PhaseFilter(const float *filter, const Convolution &c, const Phase &y, const Phase &x)
+		: numbers(filter + y.firstTap * c.kernelW + x.firstTap), places(c.kernelH * c.kernelW), length(c.in / c.groups * places),
+		  taps(y.taps, x.taps, y.tapStep * c.kernelW, x.tapStep) {}
+	__device__ __forceinline__ Line line(int channel) const { return numbers + channel * places; }
+	__device__ __forceinline__ float at(Line line, int k) const {
+		int channel, y, x;
+		taps.to(k, channel, y, x);
+		return line[channel * length + y + x];
+	}
+};
+
+// PhaseGradient loads the output gradients that each input pixel of a phase receives, in PhaseFilter's order.
+struct PhaseGradient {
 	typedef Patches::Line Line;
 	static const bool deep = false;
 	const float *numbers;
 	const Convolution &c;
+	const Phase &down, &across;
 	Taps taps;
-	Divisor down, across;
 
-	__device__ Origins(const float *g, const Convolution &c) : numbers(g), c(c), taps(c), down(c.strideH), across(c.strideW) {}
+	__device__ PhaseGradient(const float *g, const Convolution &c, const Phase &y, const Phase &x)
+		: numbers(g), c(c), down(y), across(x), taps(y.taps, x.taps, y.outputStep, x.outputStep) {}
 	__device__ __forceinline__ Line line(int pixel) const {
-		int pixels = c.h * c.w, image = pixel / pixels, place = pixel % pixels;
-		return {numbers + image * c.out * c.outH * c.outW, place / c.w + c.paddingH, place % c.w + c.paddingW};
+		int row = pixel / across.pixels, image = row / down.pixels;
+		return {numbers + image * c.out * c.outH * c.outW, down.firstOutput + row % down.pixels, across.firstOutput + pixel % across.pixels};
 	}
 	__device__ __forceinline__ float at(Line line, int k) const {
 		int channel, y, x;
 		taps.to(k, channel, y, x);
 		y = line.y - y;
 		x = line.x - x;
-		if (y < 0 || x < 0)
-			return 0;
-		int row = down.quotient(y), column = across.quotient(x);
-		if (row * c.strideH != y || column * c.strideW != x || row >= c.outH || column >= c.outW)
-			return 0;
-		return line.image[(channel * c.outH + row) * c.outW + column];
+		return (unsigned)y < c.outH && (unsigned)x < c.outW ? line.image[(channel * c.outH + y) * c.outW + x] : 0;
 	}
 };
 
@@ -171,19 +192,27 @@ template <class Tile> __device__ __forceinline__ void forward(float *dst, const 
 	});
 }
 
+// A block computes a tile of one phase. Consecutive blocks take the phases of the same tile, whose pixels interleave.
 template <class Tile> __device__ __forceinline__ void backward(float *dst, const float *g, const float *filter, const Convolution &c) {
-	int in = c.in / c.groups, out = c.out / c.groups, group = blockIdx.z, pixels = c.h * c.w, places = c.kernelH * c.kernelW;
-	Across a = {filter + group * out * in * places, places, in * places, Divisor(places)};
-	Origins b(g + group * out * c.outH * c.outW, c);
-	Part part = {in, c.batch * pixels, (int)blockIdx.y * rows, (int)blockIdx.x * columns, 0, out * places};
-	Divisor byPixels(pixels);
+	int in = c.in / c.groups, out = c.out / c.groups, group = blockIdx.z;
+	int phasesH = min((int)c.strideH, (int)c.h), phasesW = min((int)c.strideW, (int)c.w), tile = blockIdx.x / phasesW / phasesH;
+	Phase down(blockIdx.x / phasesW % phasesH, c.h, c.kernelH, c.strideH, c.paddingH, c.dilationH);
+	Phase across(blockIdx.x % phasesW, c.w, c.kernelW, c.strideW, c.paddingW, c.dilationW);
+	Part part = {in, c.batch * down.pixels * across.pixels, (int)blockIdx.y * rows, tile * columns, 0, out * down.taps * across.taps};
+	if (part.column >= part.columns) // the grid is sized for the largest phase
+		return;
+	PhaseFilter a(filter + group * out * in * c.kernelH * c.kernelW, c, down, across);
+	PhaseGradient b(g + group * out * c.outH * c.outW, c, down, across);
+	Divisor byHeight(down.pixels), byWidth(across.pixels);
+	dst += (group * in * c.h + down.first) * c.w + across.first;
 	multiply<Tile, rows, columns>(a, b, part, [&](int row, int column, float sum) {
 		row += part.row;
 		column += part.column;
 		if (row >= part.rows || column >= part.columns)
 			return;
-		int image = byPixels.quotient(column);
-		dst[(image * c.in + group * in + row) * pixels + column - image * pixels] = sum;
+		int line = byWidth.quotient(column), image = byHeight.quotient(line);
+		int y = (line - image * down.pixels) * c.strideH, x = (column - line * across.pixels) * c.strideW;
+		dst[((image * c.in + row) * c.h + y) * c.w + x] = sum;
 	});
 }
 

@@ -3,6 +3,7 @@ package cuda
 import (
 	"cmp"
 	"fmt"
+	"math"
 )
 
 // Heads holds the dimensions of an op.Attention: the batch size (Rows), the number of heads (Count), the sequence
@@ -51,9 +52,20 @@ func AttentionWith(s *Stream, dst, saved, qkv Pointer, h Heads, o AttentionOptio
 	if err := h.check(o); err != nil {
 		return err
 	}
-	kernels, tiles := s.device.chooseAttention(h)
-	list := o.masks(append(s.list[:0], at(dst), at(saved), at(qkv)))
-	return s.launch(kernels.forward, tiles, h.sizes(list, o)...)
+	return attendInChunks(s, dst, saved, qkv, h, o, h.chunkRows(o))
+}
+
+// attendInChunks launches the forward kernel for at most rows sequences at a time.
+func attendInChunks(s *Stream, dst, saved, qkv Pointer, h Heads, o AttentionOptions, rows int) error {
+	for first := 0; first < h.Rows; first += rows {
+		c := h.chunk(o, first, rows)
+		kernels, tiles := s.device.chooseAttention(c.Heads)
+		list := c.options.masks(append(s.list[:0], at(dst.At(c.output)), at(saved.At(c.saved)), at(qkv.At(c.input))))
+		if err := s.launch(kernels.forward, tiles, h.sizes(list, o)...); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // AttentionGradient computes the gradient of qkv from the output gradient g. The arguments result and saved are the
@@ -67,34 +79,75 @@ func AttentionGradientWith(s *Stream, dst, result, saved, qkv, g Pointer, h Head
 	if err := h.check(o); err != nil {
 		return err
 	}
-	n := h.Rows * h.Count * h.Places
-	list := h.sizes(append(s.list[:0], at(s.scratch), at(result), at(g), size(n)), o)
-	if err := s.launch("attentionProducts", s.over(32*n), list...); err != nil {
-		return err
+	return attentionGradientInChunks(s, dst, result, saved, qkv, g, h, o, h.chunkRows(o))
+}
+
+// attentionGradientInChunks launches the backward kernels for at most rows sequences at a time.
+func attentionGradientInChunks(s *Stream, dst, result, saved, qkv, g Pointer, h Heads, o AttentionOptions, rows int) error {
+	for first := 0; first < h.Rows; first += rows {
+		c := h.chunk(o, first, rows)
+		n := c.Rows * h.queries()
+		list := append(s.list[:0], at(s.scratch), at(result.At(c.output)), at(g.At(c.output)), size(n))
+		if err := s.launch("attentionProducts", s.over(32*n), h.sizes(list, o)...); err != nil {
+			return err
+		}
+		kernels, tiles := s.device.chooseAttention(c.Heads)
+		list = append(s.list[:0], at(dst.At(c.input)), at(s.scratch), at(saved.At(c.saved)), at(qkv.At(c.input)), at(g.At(c.output)))
+		list = h.sizes(c.options.masks(list), o)
+		if err := s.launch(kernels.queries, tiles, list...); err != nil {
+			return err
+		}
+		tiles.y = h.groups(o)
+		if err := s.launch(kernels.keys, tiles, list...); err != nil {
+			return err
+		}
 	}
-	kernels, tiles := s.device.chooseAttention(h)
-	list = h.sizes(o.masks(append(s.list[:0], at(dst), at(s.scratch), at(saved), at(qkv), at(g))), o)
-	if err := s.launch(kernels.queries, tiles, list...); err != nil {
-		return err
-	}
-	tiles.y = h.groups(o)
-	return s.launch(kernels.keys, tiles, list...)
+	return nil
 }
 
 func (h Heads) groups(o AttentionOptions) int { return cmp.Or(o.Groups, h.Count) }
 
-// check returns an error if the groups are unequal, or h is too large for the scratch buffer or for 32-bit offsets.
+// queries returns the number of queries per sequence.
+func (h Heads) queries() int { return h.Count * h.Places }
+
+// elements returns the number of input elements per sequence.
+func (h Heads) elements(o AttentionOptions) int { return h.Places * (h.Count + 2*h.groups(o)) * h.Size }
+
+// check returns an error if the groups are unequal, or if a single sequence is too large for a launch.
 func (h Heads) check(o AttentionOptions) error {
-	elements := int64(h.Rows*h.Places) * int64((h.Count+2*h.groups(o))*h.Size)
 	switch {
 	case o.Groups != 0 && h.Count%o.Groups != 0:
 		return fmt.Errorf("attention with %d heads in %d groups: want equal groups", h.Count, o.Groups)
-	case h.Rows*h.Count*h.Places > scratchBytes/4:
-		return fmt.Errorf("attention of %d × %d × %d queries: the GPU kernels support at most %d", h.Rows, h.Count, h.Places, scratchBytes/4)
-	case elements >= 1<<31:
-		return fmt.Errorf("attention of %d elements: sizes must be less than 2³¹", elements)
+	case h.chunkRows(o) < 1:
+		return fmt.Errorf("attention of %d queries and %d elements per sequence: the GPU kernels support at most %d and %d; use shorter sequences",
+			h.queries(), h.elements(o), scratchBytes/4, math.MaxInt32)
 	}
 	return nil
+}
+
+// chunkRows returns how many sequences fit in one launch. The limits are the grid's depth, the scratch buffer, which
+// holds a float32 per query, and the kernels' 32-bit offsets.
+func (h Heads) chunkRows(o AttentionOptions) int {
+	return min(mostBeside, scratchBytes/4/max(h.queries(), 1), math.MaxInt32/max(h.elements(o), 1))
+}
+
+// An attentionChunk is the part of a batch that one launch covers.
+type attentionChunk struct {
+	Heads
+	options              AttentionOptions
+	input, output, saved int // offsets of the first sequence, in elements
+}
+
+// chunk returns at most rows sequences of the batch, starting at first.
+func (h Heads) chunk(o AttentionOptions, first, rows int) attentionChunk {
+	h.Rows = min(rows, h.Rows-first)
+	if o.Mask != 0 {
+		o.Mask = o.Mask.At(first * h.Places)
+	}
+	if o.Keys != 0 {
+		o.Keys = o.Keys.At(2 * first) // a key is as large as two elements
+	}
+	return attentionChunk{h, o, first * h.elements(o), first * h.queries() * h.Size, first * h.queries()}
 }
 
 // chooseAttention returns the kernels for h and their launch grid. A thread block covers 32 positions, or 64 with

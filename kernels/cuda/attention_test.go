@@ -95,3 +95,50 @@ func TestAttentionIsRounded(t *testing.T) {
 		}
 	}
 }
+
+func TestAttentionChunksFitLaunchLimits(t *testing.T) {
+	for name, c := range map[string]struct {
+		Heads
+		want int // 0 if the batch is refused
+	}{
+		"grid depth":          {Heads{70_000, 2, 4, 8, false}, 65_535},
+		"scratch":             {Heads{600, 16, 1024, 8, false}, 512},
+		"32-bit offsets":      {Heads{600, 16, 1024, 128, false}, 341},
+		"longest sequence":    {Heads{3, 8, 1 << 20, 8, false}, 1},
+		"too long a sequence": {Heads{1, 8, 1<<20 + 1, 8, false}, 0},
+		"too wide a sequence": {Heads{1, 8, 1 << 20, 128, false}, 0},
+	} {
+		var o AttentionOptions
+		got, err := c.chunkRows(o), c.check(o)
+		if got != c.want || (err != nil) != (c.want == 0) {
+			t.Errorf("%s: %d sequences per launch, error %v, want %d", name, got, err, c.want)
+		}
+	}
+}
+
+// The fake driver is too slow for a batch that exceeds the limits, so only a real GPU gets one.
+func TestAttentionIsIndependentOfChunks(t *testing.T) {
+	b := start(t)
+	h, rows := Heads{Rows: 5, Count: 2, Places: 7, Size: 3}, 2
+	if b.fake == 0 {
+		h.Rows, h.Places, rows = 66_000, 64, 7000
+	}
+	mask := b.normals(h.Rows * h.Places)
+	for i, x := range mask {
+		mask[i] = max(x+1, 0)
+	}
+	for _, o := range []AttentionOptions{{}, {Groups: 1, Mask: b.put(mask), Dropout: 0.3, Keys: b.put(b.normals(2 * h.Rows))}} {
+		inputs, queries := h.Rows*h.elements(o), h.Rows*h.queries()
+		outputs := queries * h.Size
+		x, g := b.put(b.normals(inputs)), b.put(b.normals(outputs))
+		want, wantSaved, wantGradient := b.room(outputs), b.room(queries), b.room(inputs)
+		b.must(AttentionWith(b.stream, want, wantSaved, x, h, o))
+		b.must(AttentionGradientWith(b.stream, wantGradient, want, wantSaved, x, g, h, o))
+		got, saved, gradient := b.room(outputs), b.room(queries), b.room(inputs)
+		b.must(attendInChunks(b.stream, got, saved, x, h, o, rows))
+		b.must(attentionGradientInChunks(b.stream, gradient, got, saved, x, g, h, o, rows))
+		b.near("output", b.get(got, outputs), doubles(b.get(want, outputs)), 0)
+		b.near("log-sum-exp", b.get(saved, queries), doubles(b.get(wantSaved, queries)), 0)
+		b.near("gradient", b.get(gradient, inputs), doubles(b.get(wantGradient, inputs)), 0)
+	}
+}

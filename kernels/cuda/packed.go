@@ -15,6 +15,5 @@ func MultiplyPacked(s *Stream, p Product) error {
 
 // GatherPacked is Gather for a table x that is stored as bfloat16. t counts bfloat16 elements, and dst is float32.
 func GatherPacked(s *Stream, dst, x, places Pointer, count int, t Table) error {
-	n := t.Outer * count * t.Inner
-	return s.launch("gatherPacked", s.over(n), at(dst), at(x), at(places), size(n), size(count), size(t.Size), size(t.Inner), s.device.report())
+	return GatherShard(s, dst, x, places, count, t, Shard{Total: t.Size}, true)
 }

@@ -1,28 +1,33 @@
 #include "half.h"
 #include "report.h"
 
-template <class T> __device__ __forceinline__ void gatherFrom(float *dst, const T *x, const float *places, unsigned n, unsigned count, int size, unsigned inner, Report *report) {
+// Of a table's size slices, x has those in [from, from + held). The others count as zeros.
+template <class T> __device__ __forceinline__ void gatherFrom(float *dst, const T *x, const float *places, unsigned n, unsigned count, int size, unsigned from, unsigned held, unsigned inner, Report *report) {
 	EACH(i, n) {
 		unsigned part = i / inner, listed = part % count, outer = part / count;
-		dst[i] = toFloat(x[(outer * size + whole(places[listed], size, isIndex, listed, report)) * inner + i % inner]);
+		unsigned slice = whole(places[listed], size, isIndex, listed, report) - from;
+		dst[i] = slice < held ? toFloat(x[(outer * held + slice) * inner + i % inner]) : 0;
 	}
 }
 
-KERNEL(gather, float *dst, const float *x, const float *places, unsigned n, unsigned count, int size, unsigned inner, Report *report) {
-	gatherFrom(dst, x, places, n, count, size, inner, report);
+KERNEL(gather, float *dst, const float *x, const float *places, unsigned n, unsigned count, int size, unsigned from, unsigned held, unsigned inner, Report *report) {
+	gatherFrom(dst, x, places, n, count, size, from, held, inner, report);
 }
 
-KERNEL(gatherPacked, float *dst, const half *x, const float *places, unsigned n, unsigned count, int size, unsigned inner, Report *report) {
-	gatherFrom(dst, x, places, n, count, size, inner, report);
+KERNEL(gatherPacked, float *dst, const half *x, const float *places, unsigned n, unsigned count, int size, unsigned from, unsigned held, unsigned inner, Report *report) {
+	gatherFrom(dst, x, places, n, count, size, from, held, inner, report);
 }
 
 // Of the parts that go to one place, the block of the first adds up all, in their order. It
 // looks for them 256 at a time.
-KERNEL(scatter, float *dst, const float *g, const float *places, unsigned count, int size, unsigned inner, Report *report) {
+KERNEL(scatter, float *dst, const float *g, const float *places, unsigned count, int size, unsigned from, unsigned held, unsigned inner, Report *report) {
 	SHARED(unsigned, found, [8]);
 	unsigned first = blockIdx.x;
 	float place = places[first];
-	float *to = dst + (blockIdx.y * size + whole(place, size, isIndex, first, report)) * inner;
+	unsigned slice = whole(place, size, isIndex, first, report) - from;
+	if (slice >= held)
+		return;
+	float *to = dst + (blockIdx.y * held + slice) * inner;
 	g += blockIdx.y * count * inner;
 	for (unsigned begin = 0; begin < count; begin += 256) {
 		unsigned mine = begin + threadIdx.x;

@@ -77,6 +77,55 @@ WIDE(crossEntropyIndexGradient, float *dst, const float *logits, const float *la
 	ALONG(i, classes) dst[i] = scale * expf(logits[i] - e.top) - (i == k ? given : 0);
 }
 
+// The next three kernels are the vocabulary-parallel cross-entropy. A shard has the classes in [from, from + held).
+// Each position has a record of 2·shards + 1 values, which op.CrossEntropyPart describes.
+WIDE(crossEntropyShard, float *records, const float *logits, const float *labels, int classes, unsigned from, unsigned held, int shard, int shards, Report *report) {
+	float own = labels[blockIdx.x];
+	if (own < 0)
+		return;
+	logits += blockIdx.x * held;
+	Exponents e(logits, held);
+	if (threadIdx.x != 0)
+		return;
+	float *record = records + blockIdx.x * (2 * shards + 1);
+	record[2 * shard] = e.top;
+	record[2 * shard + 1] = e.top == -INFINITE ? 0 : e.sum; // all of a shard's classes may be masked out
+	unsigned k = whole(own, classes, isLabel, blockIdx.x, report) - from;
+	if (k < held)
+		record[2 * shards] = logits[k];
+}
+
+KERNEL(crossEntropyJoin, float *loss, float *saved, const float *records, const float *labels, unsigned n, int shards) {
+	EACH(i, n) {
+		const float *record = records + i * (2 * shards + 1);
+		float top = -INFINITE;
+		for (int s = 0; s < shards; s++)
+			top = Larger()(top, record[2 * s]);
+		double all = 0;
+		for (int s = 0; s < shards; s++)
+			all += (double)record[2 * s + 1] * expf(record[2 * s] - top);
+		saved[2 * i] = top;
+		saved[2 * i + 1] = all;
+		loss[i] = labels[i] < 0 ? 0 : top + log(all) - record[2 * shards];
+	}
+}
+
+WIDE(crossEntropyShardGradient, float *dst, const float *logits, const float *labels, const float *g, const float *saved, int positions, unsigned from, unsigned held) {
+	int row = blockIdx.x / positions;
+	dst += blockIdx.x * held;
+	logits += blockIdx.x * held;
+	float own = labels[blockIdx.x], given = g[row];
+	if (given == 0 || own < 0) {
+		ALONG(i, held) dst[i] = 0;
+		return;
+	}
+	double counted = 0;
+	ALONG(i, positions) counted += labels[row * positions + i] >= 0;
+	given /= (float)sum(counted);
+	float top = saved[2 * blockIdx.x], scale = given / saved[2 * blockIdx.x + 1];
+	ALONG(i, held) dst[i] = scale * expf(logits[i] - top) - (from + i == (unsigned)own ? given : 0);
+}
+
 // meanLoss is the mean over the positions of each row, or over those whose label isn't
 // negative where there are such labels.
 KERNEL(meanLoss, float *loss, const float *each, const float *labels, unsigned rows, int positions) {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/worker/internal/rankgpu"
-	"github.com/gorun-ml/gorun/worker/program"
 )
 
 // fallBackToCPU reports that this rank trains on the CPU although --device asks for a GPU. With --require-gpu, it
@@ -48,7 +47,7 @@ func (s *Session) checkUnusedGPU() error {
 
 // compiledForCPU reports whether the model runs on the CPU although this rank has a GPU.
 func (p *process) compiledForCPU(st *State) bool {
-	return p.gpu != nil && st.Model.(DeviceModel).Device() != program.Device(p.gpu)
+	return p.gpu != nil && st.Model.(DeviceModel).Device() != p.modelDevice(st)
 }
 
 // checkCompiledDevice reports a fallback if the compiled model doesn't use this rank's GPU.
@@ -64,7 +63,7 @@ func (p *process) checkCompiledDevice(st *State) error {
 func (st *State) fallbackReason() string {
 	switch {
 	case st.needsCPU() && st.sharded():
-		return "the whole step runs on the CPU, because ShardOptimizer cannot update embedding rows on the GPU"
+		return "the whole step runs on the CPU, because " + st.distribution() + " cannot update embedding rows on the GPU"
 	case st.needsCPU():
 		return fmt.Sprintf("the whole step runs on the CPU, because %T cannot update embedding rows on the GPU", st.Optimizer)
 	}

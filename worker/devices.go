@@ -12,6 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 	"github.com/gorun-ml/gorun/worker/device"
 	"github.com/gorun-ml/gorun/worker/internal/gradsync"
+	"github.com/gorun-ml/gorun/worker/internal/offload"
 	"github.com/gorun-ml/gorun/worker/internal/rankgpu"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 	"github.com/gorun-ml/gorun/worker/program"
@@ -30,12 +31,14 @@ func (p *process) openDevice(st *State) error {
 	}
 	required := p.device.Kind == control.DeviceCUDA
 	switch {
-	case (st.ShareState || st.partitioned()) && required:
-		return incompatible(st.distribution(), "--device cuda")
+	case st.ShareState && required:
+		return incompatible("ShareState", "--device cuda")
 	case st.Model == nil, !required && !p.hasGPU():
 		return nil
-	case st.ShareState || st.partitioned():
-		return p.fallBackToCPU(st.distribution() + " cannot run on a GPU")
+	case st.ShareState:
+		return p.fallBackToCPU("ShareState cannot run on a GPU")
+	case st.partitioned() && !required: // only CPUs skip padding, so ranks that exchange activations need one kind of device
+		return p.fallBackToCPU(st.distribution() + " runs on GPUs only with --device cuda")
 	case !portable && required:
 		return BadInput(fmt.Errorf("--device cuda: %T cannot run on a GPU: remove --device (or GORUN_DEVICE)", st.Model))
 	case !portable:
@@ -48,6 +51,14 @@ func (p *process) openDevice(st *State) error {
 	}
 	p.unclaimed = gpu != nil
 	return p.handleOpenError(err)
+}
+
+// modelDevice returns the device on which the model uses this rank's GPU.
+func (p *process) modelDevice(st *State) program.Device {
+	if st.partitioned() {
+		return offload.Device{GPU: p.gpu}
+	}
+	return p.gpu
 }
 
 // claimDevice allocates a GPU to a process that has become a rank, and makes the model compile for it.
@@ -63,7 +74,7 @@ func (p *process) claimDevice(st *State) (err error) {
 	if st.needsCPU() {
 		return nil
 	}
-	return st.Model.(DeviceModel).ComputeOn(p.gpu)
+	return st.Model.(DeviceModel).ComputeOn(p.modelDevice(st))
 }
 
 // hasGPU reports whether a GPU was requested and the host has one, even a broken one.
@@ -202,7 +213,10 @@ func (s *Session) describeGPU() {
 	if s.st.rounding() == cuda.Exact {
 		s.Log("note: the tensor cores are unused: set State.TF32 or State.BFloat16 to use them")
 	}
-	if !s.st.updatesOnGPU() {
+	switch {
+	case s.st.partitioned():
+		s.Log("note: with %s, the weights and the optimizer stay on the host, and each pass uploads the weights", s.st.distribution())
+	case !s.st.updatesOnGPU():
 		s.Log("note: the optimizer cannot run on the GPU, so each step copies the gradients to the CPU for the update, and the weights back")
 	}
 }

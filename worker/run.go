@@ -57,6 +57,10 @@ func Run(ctx context.Context, st *State, train func(ctx context.Context, s *Sess
 	if at, ok := seat.Of(ctx); ok {
 		p = (&process{name: at.Name, mark: at.Name, job: at.Job, fabric: at.Fabric, self: at.Self, saves: at.Saves, elastic: true}).start()
 		p.guards = at.Guards
+		if at.CUDADriver != "" {
+			p.device = control.Device{Kind: control.DeviceCUDA, Number: -1, NoFallback: true}
+			p.assignment.Driver, p.assignment.Say = at.CUDADriver, p.say
+		}
 	} else if p, err = fromEnvironment(ctx, false, fromStep); err != nil {
 		return err
 	}

@@ -81,6 +81,8 @@ func TestGPUProblemsAreInTheVerdict(t *testing.T) {
 		"no kernel":           {`set -- "$@" -cpu-only`, "", 0, "the whole step runs on the CPU"},
 		"required, no kernel": {`set -- "$@" -cpu-only`, "--require-gpu", 64, "--require-gpu: the whole step runs on the CPU"},
 		"out of memory":       {`set -- "$@" -hidden 20000; export FAKE_CUDA=memory=150000000`, "", 1, "use a smaller batch"},
+		"fits with Split":     {`set -- "$@" -hidden 20000 -split 2; export FAKE_CUDA="memory=150000000 dry=1"`, "--require-gpu", 0, ""},
+		"broken spare":        {`[ "$RANK" = 0 ] || [ "$RANK" = 1 ] || export FAKE_CUDA=init=803`, "--device auto --spares 1", 0, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onGPU(t, c.script)

@@ -169,7 +169,7 @@ func TestMuonOnGPUsSurvivesAKill(t *testing.T) {
 	const batch, samples, steps = 48, 384, 8
 	began(t, "", "-muon", "-hidden", "8")
 	onCPU := runJob(t, 3, batch, samples, 1, nil)
-	for name, script := range map[string]string{"all ranks": "", "some ranks": `[ "$RANK" = 1 ] && export GORUN_DEVICE=cpu`} {
+	for name, script := range map[string]string{"all ranks": "", "some ranks": `export GORUN_DEVICE=auto; [ "$RANK" = 1 ] && export FAKE_CUDA=init=100`} {
 		t.Run(name, func(t *testing.T) {
 			onGPU(t, script)
 			killed := runJob(t, 3, batch, samples, 1, &fault{rank: 0, step: 4})
@@ -179,6 +179,19 @@ func TestMuonOnGPUsSurvivesAKill(t *testing.T) {
 				t.Errorf("want a second generation, and the optimizer on the GPU:\n%s", killed.said)
 			}
 		})
+	}
+}
+
+func TestSplitSurvivesALostGPU(t *testing.T) {
+	const batch, samples, steps = 16, 160, 10
+	began(t, "", "-split", "2")
+	onCPU := runJob(t, 2, batch, samples, 1, nil)
+	onGPU(t, `[ "$RANK" = 1 ] && mkdir "$0.lost" 2>/dev/null && export FAKE_CUDA=lose=300`)
+	withFlags(t, "--require-gpu")
+	j := runJob(t, 4, batch, samples, 1, nil)
+	j.follows(t, onCPU, steps, 1e-5)
+	if !strings.Contains(j.said, "CUDA error 999") || j.applied[0] != 1 || j.applied[steps-1] == 1 {
+		t.Errorf("want a GPU that is lost between the first and the last step:\n%s", j.said)
 	}
 }
 

@@ -55,6 +55,7 @@ func TestMain(m *testing.M) {
 	flag.IntVar(&infinite, "infinite", -1, "")
 	flag.IntVar(&bucket, "bucket", 0, "")
 	flag.BoolVar(&normalised, "normalised", false, "")
+	flag.IntVar(&split, "split", 0, "")
 	flag.BoolVar(&muon, "muon", false, "")
 	flag.BoolVar(&sharded, "sharded", false, "")
 	flag.BoolVar(&cpuOnly, "cpu-only", false, "")
@@ -76,6 +77,7 @@ var (
 	// normalised has a layer whose moments the ranks add up in the midst of a pass, and parameters of
 	// one number.
 	normalised bool
+	split      int
 	muon       bool
 	sharded    bool // each rank has a part of the optimizer's memory
 	cpuOnly    bool // the model has an operator without a GPU kernel
@@ -107,6 +109,12 @@ func recordedTraining(ctx context.Context, dir string, samples int) error {
 		return worker.BadInput(err)
 	}
 	model, err := network(*kind, data.Shape)
+	if split > 0 {
+		model, err = graph.Of(nn.Net{
+			Input: nn.Shape{data.Shape.Height * data.Shape.Width}, Loss: nn.CrossEntropy{OneHot: true}, Seed: *seed,
+			Layer: nn.Sequential{nn.Linear{Out: *hidden}, nn.ReLU{}, nn.Linear{Out: digits.Classes}},
+		})
+	}
 	if cpuOnly {
 		model, err = graph.Of(nn.Net{
 			Input: nn.Shape{data.Shape.Height * data.Shape.Width}, Loss: nn.CrossEntropy{OneHot: true}, Seed: *seed,
@@ -135,7 +143,7 @@ func recordedTraining(ctx context.Context, dir string, samples int) error {
 	}
 	defer f.Close()
 	lines := json.NewEncoder(f) // not buffered: what is written outlives a kill
-	state := &worker.State{Model: model, Optimizer: &optimizer.SGD{Momentum: 0.9}, Rate: worker.Constant(*rate), Accumulate: parts, Wire: wires[wire], ClipNorm: clip, BucketBytes: bucket, ShardOptimizer: sharded}
+	state := &worker.State{Model: model, Optimizer: &optimizer.SGD{Momentum: 0.9}, Rate: worker.Constant(*rate), Accumulate: parts, Wire: wires[wire], ClipNorm: clip, BucketBytes: bucket, ShardOptimizer: sharded, Split: split}
 	if muon {
 		state.Optimizer, state.Rate = &optimizer.Muon{}, worker.Constant(0.01)
 	}

@@ -43,14 +43,21 @@ func newState(t *testing.T, net nn.Net) *worker.State {
 	return &worker.State{Model: m, Optimizer: &optimizer.SGD{}, Rate: worker.Constant(0.02)}
 }
 
-// readSample generates values from 4 to 11, as tokens or pixels, with targets of 0 and 1.
+// readSample generates values from 4 to 11, as tokens or pixels, with classes of 0 and 1. A sequence's targets are
+// its tokens, except that the last few are ignored.
 func readSample(sample int, inputs ...[]float32) error {
 	random := rand.New(rand.NewPCG(uint64(sample), 0))
 	for i := range inputs[0] {
 		inputs[0][i] = float32(4 + random.IntN(8))
 	}
-	for i := range inputs[1] {
-		inputs[1][i] = float32((sample + i) % 2)
+	targets := inputs[1]
+	if len(targets) == 1 {
+		targets[0] = float32(sample % 2)
+		return nil
+	}
+	copy(targets, inputs[0])
+	for i := range sample {
+		targets[len(targets)-1-i] = -1
 	}
 	return nil
 }
@@ -63,8 +70,9 @@ func selectDevice(t *testing.T, device, required string) {
 	t.Setenv("GORUN_REQUIRE_GPU", required)
 }
 
-func hostWeights(st *worker.State) (all []float32) {
-	for _, p := range st.Model.Params() {
+// flatten concatenates tensors in the order of their names.
+func flatten(tensors []worker.Tensor) (all []float32) {
+	for _, p := range slices.SortedFunc(slices.Values(tensors), func(a, b worker.Tensor) int { return strings.Compare(a.Name, b.Name) }) {
 		all = append(all, kernels.As[float32](p.Data)...)
 	}
 	return all
@@ -72,30 +80,38 @@ func hostWeights(st *worker.State) (all []float32) {
 
 // A result is what a model has after two steps.
 type result struct {
-	weights, outputs []float32
-	device           string
-	staleOnHost      bool // a step left the host's weights as they were
+	weights     []float32    // only on rank 0
+	outputs     [2][]float32 // by sample
+	device      string
+	staleOnHost bool // a step left the host's weights as they were
 }
 
 func (r *result) evaluate(_ context.Context, s *worker.Session) error {
-	_, err := s.Evaluate(2, readSample, func(_ int, output []float32) float64 {
-		r.outputs = append(r.outputs, output...)
+	_, err := s.Evaluate(2, readSample, func(sample int, output []float32) float64 {
+		r.outputs[sample] = slices.Clone(output)
 		return 0
 	})
 	return err
 }
 
-func train(t *testing.T, st *worker.State) (r result, err error) {
-	err = worker.Run(t.Context(), st, func(ctx context.Context, s *worker.Session) error {
+func train(ctx context.Context, st *worker.State) (r result, err error) {
+	err = worker.Run(ctx, st, func(ctx context.Context, s *worker.Session) error {
 		for step := range s.Steps(worker.Sampler{Samples: 4, Batch: 2, Epochs: 1}) {
-			before := hostWeights(st)
+			before := flatten(st.Model.Params())
 			if _, err := s.Train(step, readSample); err != nil {
 				return err
 			}
-			r.staleOnHost = r.staleOnHost || slices.Equal(hostWeights(st), before)
+			r.staleOnHost = r.staleOnHost || slices.Equal(flatten(st.Model.Params()), before)
 		}
-		r.weights, r.device = hostWeights(st), s.Device()
-		return r.evaluate(ctx, s)
+		if err := r.evaluate(ctx, s); err != nil || s.Rank() != 0 {
+			return err
+		}
+		var trained []worker.Tensor
+		for _, t := range s.Trained() {
+			trained = append(trained, worker.Tensor{Name: t.Name, Data: t.Data})
+		}
+		r.device, r.weights = s.Device(), flatten(trained)
+		return s.Err()
 	})
 	return r, err
 }
@@ -106,14 +122,14 @@ type outcome struct{ passes, update, check string }
 // observe trains on the GPU and on the CPU, and fails the test if the results differ.
 func observe(t *testing.T, newState setup) outcome {
 	selectDevice(t, "cuda", "false")
-	got, err := train(t, newState(t))
+	got, err := train(t.Context(), newState(t))
 	if err != nil && strings.Contains(err.Error(), "cannot be combined with --device cuda") {
 		return outcome{"refused", "refused", "`--device cuda` fails"}
 	}
 	must(t, err)
 	if got.device == "cpu" {
 		selectDevice(t, "cuda", "true")
-		_, trainErr := train(t, newState(t))
+		_, trainErr := train(t.Context(), newState(t))
 		evaluateErr := worker.Run(t.Context(), newState(t), new(result).evaluate)
 		for what, err := range map[string]error{"training": trainErr, "evaluation": evaluateErr} {
 			if err == nil || !strings.Contains(err.Error(), "--require-gpu: ") {
@@ -122,18 +138,23 @@ func observe(t *testing.T, newState setup) outcome {
 		}
 		return outcome{"CPU", "CPU", "`--require-gpu` fails"}
 	}
-	selectDevice(t, "cpu", "false")
-	want, err := train(t, newState(t))
-	must(t, err)
-	if want.staleOnHost {
-		t.Error("a step on the CPU changed no weight")
-	}
-	weights, outputs := approx.MaxRelDiff(got.weights, want.weights, 0), approx.MaxRelDiff(got.outputs, want.outputs, 0)
-	if !(weights < 1e-4 && outputs < 1e-4) {
-		t.Errorf("the weights differ from the CPU's by %g, and the outputs by %g", weights, outputs)
-	}
+	compareWithCPU(t, got, newState)
 	if got.staleOnHost {
 		return outcome{"GPU", "GPU", "matches the CPU"}
 	}
 	return outcome{"GPU", "CPU", "matches the CPU"}
+}
+
+func compareWithCPU(t *testing.T, got result, newState setup) {
+	selectDevice(t, "cpu", "false")
+	want, err := train(t.Context(), newState(t))
+	must(t, err)
+	if want.staleOnHost {
+		t.Error("a step on the CPU changed no weight")
+	}
+	weights := approx.MaxRelDiff(got.weights, want.weights, 0)
+	outputs := approx.MaxRelDiff(slices.Concat(got.outputs[:]...), slices.Concat(want.outputs[:]...), 0)
+	if !(weights < 1e-4 && outputs < 1e-4) {
+		t.Errorf("the weights differ from the CPU's by %g, and the outputs by %g", weights, outputs)
+	}
 }

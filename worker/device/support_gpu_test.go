@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -37,8 +38,7 @@ var features = []feature{
 	{"Frozen weights in bfloat16", []setup{tiny("gpt2", true, lora), tiny("llama", true, lora)}},
 	{"LSTM, GRU", []setup{layers(embedding, nn.LSTM{Hidden: 3, Layers: 2, Bidirectional: true, Dropout: 0.1}), layers(embedding, nn.GRU{Hidden: 3})}},
 	{"`Sparse` embedding", []setup{layers(sparse), layers(sparse, nn.Linear{Out: 3}).with(optimizedBy[optimizer.Muon])}},
-	{"`Divided` embedding", []setup{layers(nn.Embedding{Vocabulary: 12, Width: 5, Divided: true})}},
-	{"Custom operator without `Launch`", []setup{withoutKernel}},
+	{"Custom operator without `Launch`", []setup{layers(cpuOnlyLayer, embedding)}},
 	{"`SGD`, `Adam`, `AdamW`, `RMSProp`, `AdaGrad`, `LAMB`, `LARS`", []setup{
 		mlp, mlp.with(optimizedBy[optimizer.Adam]), mlp.with(optimizedBy[optimizer.AdamW]), mlp.with(optimizedBy[optimizer.RMSProp]),
 		mlp.with(optimizedBy[optimizer.AdaGrad]), mlp.with(optimizedBy[optimizer.LAMB]), mlp.with(optimizedBy[optimizer.LARS]),
@@ -52,10 +52,14 @@ var features = []feature{
 	})}},
 	{"`ShardOptimizer`", []setup{mlp.with(shardOptimizer)}},
 	{"`ShardOptimizer` with a `Sparse` embedding", []setup{layers(sparse).with(shardOptimizer)}},
-	{"`ShardParameters`, `Split`, `Stages`, `ShareState`", []setup{
-		gpt.with(func(st *worker.State) { st.ShardParameters = true }), gpt.with(func(st *worker.State) { st.Split = 2 }),
-		gpt.with(func(st *worker.State) { st.Stages = 2 }), gpt.with(func(st *worker.State) { st.ShareState = true }),
-	}},
+	{"`ShareState`", []setup{gpt.with(func(st *worker.State) { st.ShareState = true })}},
+}
+
+var partitionedFeatures = []feature{
+	{"`Split`", append(transformers(split), gpt.with(split))},
+	{"`Stages`", transformers(stages)},
+	{"`ShardParameters`", transformers(shardParameters)},
+	{"`Divided` embedding", []setup{layers(nn.Embedding{Vocabulary: 12, Width: 5, Divided: true})}},
 }
 
 var (
@@ -64,9 +68,9 @@ var (
 	sparse    = nn.Embedding{Vocabulary: 12, Width: 5, Sparse: true}
 
 	// The hidden matrices are wide, square and tall.
-	mlp           = layers(embedding, nn.Linear{Out: 7}, nn.Tanh{}, nn.Linear{Out: 7}, nn.Tanh{}, nn.Linear{Out: 3})
-	gpt           = layers(nn.GPT{Vocabulary: 12, Width: 8, Heads: 2, Blocks: 2})
-	withoutKernel = layers(nn.Func(func(b *nn.Builder, x nn.Value) nn.Value { return b.Op(cpuOnly{op.ReLU{}}, x) }), embedding)
+	mlp          = layers(embedding, nn.Linear{Out: 7}, nn.Tanh{}, nn.Linear{Out: 7}, nn.Tanh{}, nn.Linear{Out: 3})
+	gpt          = layers(nn.GPT{Vocabulary: 12, Width: 8, Heads: 2, Blocks: 2})
+	cpuOnlyLayer = nn.Func(func(b *nn.Builder, x nn.Value) nn.Value { return b.Op(cpuOnly{op.ReLU{}}, x) })
 )
 
 // cpuOnly hides the Launch method of an operator.
@@ -112,8 +116,12 @@ func fineTuned(names ...string) (cases []setup) {
 	return cases
 }
 
+func transformers(partition func(*worker.State)) []setup {
+	return []setup{tiny("gpt2", false).with(partition), tiny("llama3", true, lora).with(partition), tiny("bert-classifier", false).with(partition)}
+}
+
 // describe runs the cases of f and returns its row.
-func (f feature) describe(t *testing.T) string {
+func (f feature) describe(t *testing.T, observe func(*testing.T, setup) outcome) string {
 	first := observe(t, f.cases[0])
 	for i, c := range f.cases[1:] {
 		if got := observe(t, c); got != first {
@@ -129,16 +137,21 @@ func TestSupportTableOnGPU(t *testing.T) {
 	page, err := os.ReadFile(path)
 	must(t, err)
 	var rows []string
-	for _, f := range features {
+	all := slices.Concat(features, partitionedFeatures)
+	for i, f := range all {
+		how := observe
+		if i >= len(features) {
+			how = observePartitioned
+		}
 		t.Run(f.name, func(t *testing.T) {
-			row := f.describe(t)
+			row := f.describe(t, how)
 			rows = append(rows, row)
 			if !*update && !strings.Contains(string(page), row) {
 				t.Errorf("the guide differs from the result %s", row)
 			}
 		})
 	}
-	if t.Failed() || len(rows) < len(features) {
+	if t.Failed() || len(rows) < len(all) {
 		return
 	}
 	table := regexp.MustCompile(regexp.QuoteMeta(header) + `(\|.*\n)*`)

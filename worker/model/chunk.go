@@ -160,8 +160,11 @@ func (t *tape) learnIn(c *chunk, b *Batch, ops []*node) {
 
 // write builds the chunk's program, which has three phases: forward, backward and weight gradients. If apart is not
 // set, the backward phase also computes the weight gradients, and the last phase is empty.
-func (c *chunk) write(apart bool) (*writer, error) {
-	w := newWriter(c.trim.train)
+func (c *chunk) write(apart bool, on program.Device) (*writer, error) {
+	w := newWriter(nil)
+	if isCPU(on) {
+		w.trimming = c.trim.train
+	}
 	w.lend = true
 	for _, n := range c.batch {
 		w.keep(n)
@@ -223,4 +226,5 @@ func (w *writer) pause(read ...*node) {
 		}
 	}
 	w.Pause(values...)
+	w.outputs = append(w.outputs, values...)
 }

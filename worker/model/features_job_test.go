@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/control/seat"
 	"github.com/gorun-ml/gorun/internal/control/seat/seattest"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
@@ -46,6 +47,8 @@ type featureJob struct {
 	kill     killMoment
 	victim   int
 	resize   int // the number of ranks after resizeStep; 0 for no resize
+
+	driver string // the CUDA driver library; "" for the CPU
 
 	evaluateFirst bool // calls Evaluate before the loop over Steps, in every generation
 	evaluateSteps bool // calls Evaluate after every step
@@ -128,7 +131,9 @@ func (r *featureRun) main(ctx context.Context) error {
 		r.killAt(killInUpdate, step+1)
 		return 0.05 / (1 + 0.1*float64(step))
 	}
-	return worker.Run(ctx, &c.State, r.train)
+	at, _ := seat.Of(ctx)
+	at.CUDADriver = r.driver
+	return worker.Run(seat.With(ctx, at), &c.State, r.train)
 }
 
 func (r *featureRun) train(_ context.Context, s *worker.Session) error {
@@ -176,6 +181,9 @@ func (r *featureRun) step(s *worker.Session, step worker.Step) error {
 	loss, err := s.Train(step, read...)
 	if err != nil {
 		return err
+	}
+	if (s.Device() == "cpu") != (r.driver == "") {
+		return fmt.Errorf("rank %d has trained on %s", s.Rank(), s.Device())
 	}
 	r.record(stepLoss, number, loss)
 	if loss, ok := s.Validated()[worker.ValidationLoss]; ok {

@@ -59,7 +59,7 @@ func (m *Model) fetchAndRun(p Pass, d op.Draw, ready func(param int, grad []floa
 	}
 	if !ok {
 		return worker.BadInput(errors.New("worker.State: ShardParameters requires a network that runs as a " +
-			"compiled program on the CPU: unset ShardParameters"))
+			"compiled program: unset ShardParameters"))
 	}
 	if x.sharded == nil {
 		x.sharded = newShardedPass(x.Program, x.step, x.memory, m.params)

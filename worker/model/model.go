@@ -281,7 +281,7 @@ func (b *batch) close() error {
 	if b == nil || b.train == nil {
 		return nil
 	}
-	err := errors.Join(b.train.Close(), b.predict.Close())
+	err := errors.Join(b.train.Close(), b.predict.Close(), b.closeChunks())
 	for _, score := range b.scores {
 		if score != nil {
 			err = errors.Join(err, score.Close())

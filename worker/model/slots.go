@@ -61,9 +61,12 @@ func (m *Model) Reserve(slots []int, apart bool) error {
 	if len(slots) != len(chunks) {
 		return fmt.Errorf("got slots for %d chunks, but the model was compiled with %d", len(slots), len(chunks))
 	}
+	if err := m.batch.closeSlots(); err != nil {
+		return err
+	}
 	all, writers := program.Slots{Counts: slots}, []*writer{}
 	for _, c := range chunks {
-		w, err := c.write(apart)
+		w, err := c.write(apart, m.stageDevice())
 		if err != nil {
 			return err
 		}
@@ -71,12 +74,13 @@ func (m *Model) Reserve(slots []int, apart bool) error {
 		if err != nil {
 			return err
 		}
-		all.Programs, writers, c.slots = append(all.Programs, w.layout.Apply(p)), append(writers, w), nil
+		all.Programs, writers = append(all.Programs, w.layout.Apply(p)), append(writers, w)
 	}
-	if needs := int64(all.Bytes()); m.memoryLimit > 0 && needs > m.memoryLimit {
-		return worker.BadInput(fmt.Errorf("%w: raise Accumulate, or set Recompute", &worker.RoomError{Needs: needs}))
+	loaded, err := m.loadSlots(all, writers)
+	if err != nil {
+		return err
 	}
-	for i, steps := range m.host.LoadSlots(all) {
+	for i, steps := range loaded {
 		c, hooks := chunks[i], all.Programs[i].Hooks
 		c.values, c.slots = writers[i].values, make([]slot, len(steps))
 		for j, step := range steps {
@@ -163,7 +167,7 @@ func (m *Model) PredictChunk(chunk int, in []float32, scored bool) (out, losses 
 		if err := s.WantAll(wanted...); err != nil {
 			return nil, nil, err
 		}
-		if *pass, err = plan(s, m.host, trim); err != nil {
+		if *pass, err = plan(s, m.stageDevice(), trim); err != nil {
 			return nil, nil, err
 		}
 	}

@@ -88,7 +88,7 @@ func (t *tape) stage(built nn.Built, first []segment, params, states []worker.Te
 	}
 	b = t.bare()
 	b.Shape = built.Output.Shape
-	b.Load = func(program.Device) (Pass, Pass, error) { return partial{}, partial{}, nil }
+	b.Load = func(on program.Device) (Pass, Pass, error) { return partial{}, partial{}, checkKernels(b.chunks, on) }
 	b.Scoring = func(program.Device) (Pass, error) { return partial{}, nil }
 	for run := t.role.Stage; run < len(runs); run += t.role.Stages {
 		c := &chunk{trim: trim}

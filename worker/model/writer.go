@@ -24,6 +24,8 @@ type writer struct {
 	lend   bool                        // gradients need to be valid only during their hooks
 	err    error
 
+	outputs []program.Value // readable after a phase
+
 	trimming *trimming // nil if all positions are computed
 	packed   map[*node]program.Value
 	layout   packing.Layout

@@ -33,6 +33,8 @@ type Seat struct {
 	Self   rendezvous.Member
 	Saves  control.Checkpointing
 	Guards control.Guards
+	// CUDADriver is the path of a driver library. If it is set, the rank requires a GPU.
+	CUDADriver string
 }
 
 type key struct{}

@@ -20,6 +20,11 @@ func Multiply(s *Stream, p Product) error { return MultiplyBatch(s, p, 1, 0, 0, 
 // stepA, stepB and stepC elements apart. A step of 0 reuses the same A or B.
 func MultiplyBatch(s *Stream, p Product, count, stepA, stepB, stepC int) error {
 	if s.blas.of != nil {
+		if count == 1 && s.device.Rounding != Exact {
+			if plan, ok := s.blas.panels.plan(p); ok {
+				return plan.multiply(s)
+			}
+		}
 		return s.blas.multiply(s, &p, count, stepA, stepB, stepC)
 	}
 	t := s.device.tiling(p.M, p.N, p.K, count)

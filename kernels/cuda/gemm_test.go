@@ -5,11 +5,8 @@ package cuda
 import (
 	"fmt"
 	"math"
-	"os"
 	"slices"
 	"testing"
-
-	"github.com/gorun-ml/gorun/kernels/cuda/cudatest"
 )
 
 // reference is p in double precision, of matrices of the host, and what C is to be.
@@ -73,28 +70,14 @@ func TestMultiplyByBLAS(t *testing.T) {
 	if err := b.UseBLAS("/nowhere/libcublas.so"); err == nil {
 		t.Error("a library that isn't there was taken")
 	}
-	library, fake := cudatest.Library(t, os.Getenv)
-	if !fake {
-		library = ""
-	}
-	if err := b.UseBLAS(library); err != nil && !fake {
-		t.Skipf("needs cuBLAS: %v", err)
-	} else if err != nil {
-		t.Fatal(err)
-	}
-	ours := b.stream
-	defer func() { b.stream = ours }()
-	var err error
-	b.stream, err = b.NewStream()
-	b.must(err)
-	theirs := b.stream
-	defer func() { b.must(theirs.Close()) }()
+	b.loadBLAS()
+	b.replaceStream()
 	for trial := range 40 {
 		b.Rounding = Rounding(trial % int(roundings))
 		p := Product{M: 1 + b.IntN(50), N: 1 + b.IntN(50), K: 1 + b.IntN(50), TransA: b.IntN(2) == 0, TransB: b.IntN(2) == 0, Alpha: 0.5, Beta: float32(b.IntN(2)), ReLU: b.IntN(2) == 0}
 		product(b, p, 1+b.IntN(3))
 	}
-	for kernel := range theirs.kernels {
+	for kernel := range b.stream.kernels {
 		if kernel != "finish" {
 			t.Errorf("a product was left to kernel %s", kernel)
 		}

@@ -50,7 +50,7 @@ func (d *Device) NewStream() (*Stream, error) {
 		return nil, firstError(err, s.Close())
 	}
 	if d.blas != nil {
-		if s.blas, err = d.blas.handle(s); err != nil {
+		if err := s.blas.open(d.blas, s); err != nil {
 			return nil, firstError(err, s.Close())
 		}
 	}
@@ -104,7 +104,7 @@ func (s *Stream) Synchronize() error {
 
 // Close waits for enqueued work and destroys the stream.
 func (s *Stream) Close() error {
-	return firstError(s.Synchronize(), s.blas.close(), s.device.Free(s.scratch), s.device.call(streamDestroy, s.handle))
+	return firstError(s.Synchronize(), s.blas.close(s.device), s.device.Free(s.scratch), s.device.call(streamDestroy, s.handle))
 }
 
 // Event marks a point in a stream.

@@ -79,3 +79,12 @@ API cublasGemmStridedBatchedEx(Handle *h, int transA, int transB, int m, int n, 
 API cublasGemmEx(Handle *h, int transA, int transB, int m, int n, int k, const float *alpha, const float *a, int typeA, int lda, const float *b, int typeB, int ldb, const float *beta, float *c, int typeC, int ldc, int computeType, int algorithm) {
 	return cublasGemmStridedBatchedEx(h, transA, transB, m, n, k, alpha, a, typeA, lda, 0, b, typeB, ldb, 0, beta, c, typeC, ldc, 0, 1, computeType, algorithm);
 }
+
+namespace fake {
+
+int gemm(Stream *s, int transA, int transB, int m, int n, int k, const float *alpha, const float *a, int lda, const float *b, int ldb, const float *beta, float *c, int ldc, int computeType) {
+	Handle h{s, true};
+	return cublasGemmEx(&h, transA, transB, m, n, k, alpha, a, 0, lda, b, 0, ldb, beta, c, 0, ldc, computeType, -1);
+}
+
+} // namespace fake

@@ -5,6 +5,7 @@ package cuda
 import (
 	"fmt"
 	"math"
+	"strings"
 	"testing"
 )
 
@@ -120,7 +121,7 @@ func TestAttentionChunksFitLaunchLimits(t *testing.T) {
 func TestAttentionIsIndependentOfChunks(t *testing.T) {
 	b := start(t)
 	h, rows := Heads{Rows: 5, Count: 2, Places: 7, Size: 3}, 2
-	if b.fake == 0 {
+	if !strings.HasPrefix(b.Device.Name, "Fake") { // b.fake is 0 if the fake driver is loaded as libcuda.so.1
 		h.Rows, h.Places, rows = 66_000, 64, 7000
 	}
 	mask := b.normals(h.Rows * h.Places)

@@ -136,6 +136,9 @@ func (st *State) needsCPU() bool {
 
 // updatesOnGPU reports whether the optimizer can run on a GPU. A sharded optimizer cannot.
 func (st *State) updatesOnGPU() bool {
+	if o := tensor.MatricesOf(st.Optimizer); o != nil && !implements[tensor.MatrixLauncher](o) {
+		return false
+	}
 	return implements[DeviceOptimizer](st.Optimizer) && !st.sharded()
 }
 
@@ -229,7 +232,7 @@ func newPlacement(gpu *device.GPU, st *State) (*gradsync.Placement, error) {
 	}
 	frozen, _ := st.base()
 	p, err := gradsync.NewPlacement(gpu, internalTensors(slices.Concat(st.Model.Params(), st.optimizer)), internalTensors(frozen))
-	if o := tensor.MatricesOf(st.Optimizer); o != nil && err == nil {
+	if o, ok := tensor.MatricesOf(st.Optimizer).(tensor.MatrixLauncher); ok && err == nil {
 		err = p.Reserve(o.Scratch())
 	}
 	if err != nil {

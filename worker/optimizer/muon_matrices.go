@@ -13,7 +13,7 @@ import (
 // iterations among the ranks. Programs don't call it.
 func (o *Muon) Matrices() tensor.MatrixOptimizer { return (*muonMatrices)(o) }
 
-// muonMatrices implements tensor.MatrixOptimizer, which documents its methods.
+// muonMatrices implements tensor.MatrixLauncher, which documents its methods.
 type muonMatrices Muon
 
 func (o *muonMatrices) Select(name string, shape []int, uses tensor.Uses) (*tensor.Matrix, error) {

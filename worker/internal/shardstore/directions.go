@@ -172,7 +172,7 @@ func (d *Directions) broadcast(m *matrix) error {
 // computeOwnOnGPU is computeOwn for an optimizer that runs on a GPU. It downloads the directions if peers need them.
 func (d *Directions) computeOwnOnGPU(factor float64) error {
 	for _, m := range d.own {
-		err := m.optimizer.Launch(m.param, factor, m.grad)
+		err := m.optimizer.(tensor.MatrixLauncher).Launch(m.param, factor, m.grad)
 		if err == nil && d.Groups.Data.Size() > 1 {
 			err = d.GPU.Download(m.direction)
 		}

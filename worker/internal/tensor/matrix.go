@@ -48,7 +48,11 @@ type MatrixOptimizer interface {
 	Propose(param int, factor float64, grad []float32)
 	// Ready declares that all directions are final, for the next step only.
 	Ready()
+}
 
+// A MatrixLauncher is a MatrixOptimizer that can compute its directions on a GPU.
+type MatrixLauncher interface {
+	MatrixOptimizer
 	// Scratch returns the arrays that need GPU copies besides the optimizer's state. They include the directions.
 	Scratch() [][]float32
 	// Launch does the work of Propose and Orthogonalize on the GPU that the optimizer runs on.

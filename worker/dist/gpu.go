@@ -2,6 +2,7 @@ package dist
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/gorun-ml/gorun/worker/device"
 	"github.com/gorun-ml/gorun/worker/internal/rankgpu"
@@ -15,8 +16,8 @@ type jobGPU struct {
 	device *device.GPU
 	opened bool
 
-	backward bool // a compiled machine has computed a gradient
-	fellBack bool // a fallback to the CPU has been reported
+	unattributed bool // a compiled machine has computed a gradient that no variable records
+	fellBack     bool // a fallback to the CPU has been reported
 }
 
 // openGPU returns this rank's GPU, or nil if it computes on the CPU.
@@ -38,12 +39,13 @@ func (j *Job) openGPU() *device.GPU {
 // OpensGPU implements rankgpu.User.
 func (*snapshot) OpensGPU() {}
 
-// checkUnusedGPU reports a fallback if the job was given GPUs and has computed its gradients without them. The process
-// must have joined the job.
-func (j *Job) checkUnusedGPU() {
+// checkUnusedGPU reports a fallback if the job was given GPUs and has computed the gradients of params without them.
+// The process must have joined the job.
+func (j *Job) checkUnusedGPU(params []parameter) {
+	compiled := func(p parameter) bool { return p.readyAt != 0 }
 	switch g := &j.gpu; {
 	case g.fellBack:
-	case g.device != nil && !g.backward:
+	case g.device != nil && !g.unattributed && !slices.ContainsFunc(params, compiled):
 		j.fallBackToCPU("this program computes its gradients on the CPU, because job.Machine compiles only its other graphs")
 	case g.access.Required && !g.opened:
 		j.fallBackToCPU("--device cuda has no effect, because this program computes its steps on the CPU: " +

@@ -27,6 +27,7 @@ func TestMachineOnGPU(t *testing.T) {
 	run("compiled, kill", "-np 3 --transport tcp --device cuda", 0, onGPU)
 	run("compiled", "-np 2 --spares 1 --device cuda:0 --require-gpu", 0, "2 ranks share GPU 0")
 	run("other graph", "-np 2 --require-gpu", 64, "computes its gradients on the CPU")
+	run("two graphs", "-np 2 --require-gpu", 64, "computes its gradients on the CPU")
 	run("other graph", "-np 2 --device auto", 0, "CPU fallback: this program computes its gradients on the CPU")
 	run("compiled", "-np 1 --device cuda:99", 64, "there is no GPU 99")
 }

@@ -46,9 +46,9 @@ func (j *Job) notify(line string) {
 
 // gradientReady is called during the backward pass of m, when the gradient of a learnable is complete.
 func (j *Job) gradientReady(m *graph.Machine, learnable *G.Node) {
-	j.gpu.backward = true
 	v := j.state.find(vector(learnable.Value()))
 	if v == nil || j.validating {
+		j.gpu.unattributed = true
 		return
 	}
 	j.state.gradientsReady++

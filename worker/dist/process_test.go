@@ -35,6 +35,9 @@ func TestMain(m *testing.M) {
 	if fault == "other graph" {
 		newRegression(G.Float32, batch, 1, nil).compile(job)
 	}
+	if fault == "two graphs" {
+		compiled(job, func() {}, nil)
+	}
 	weights := usual(job, G.Float64, adam(), func(_ *regression, b Batch) {
 		if b.Step != 5 || b.Discarded {
 			return

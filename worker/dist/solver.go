@@ -179,7 +179,7 @@ func (s *Solver) parameters(model []G.ValueGrad) []parameter {
 
 // update averages the gradients of params over all ranks, and applies them if they are finite.
 func (s *Solver) update(params []parameter) {
-	s.job.checkUnusedGPU()
+	s.job.checkUnusedGPU(params)
 	l := s.job.loop
 	s.scratch.sorted = append(s.scratch.sorted[:0], params...)
 	sorted := s.scratch.sorted

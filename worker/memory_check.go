@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/cost/sizing"
 	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/topology"
@@ -16,12 +15,13 @@ import (
 // rankCounts holds the number of ranks in the job and on this host.
 type rankCounts struct{ ranks, here int }
 
-// checkState rejects a state that does not fit in host memory for all local ranks, before it is allocated.
+// checkState rejects a state that does not fit in host memory for all local ranks, before it is allocated. With
+// a GPU, only a sharded state needs host memory for all of its tensors and gradients.
 func (p *process) checkState(st *State) error {
-	if st.all != nil || p.device.Kind != control.DeviceCPU && p.device.Kind != "" {
+	if st.all != nil || p.device.WantsGPU() && !st.sharded() {
 		return nil
 	}
-	return p.counts.check(st, nil, int64(ram.Total()))
+	return p.counts.check(st, nil, p.device.WantsGPU(), int64(ram.Total()))
 }
 
 // A compiler compiles the model for a batch size, within the host's memory.
@@ -39,14 +39,14 @@ func (c *compiler) checkSteps(p Sampler) error {
 	if c.p.gpu != nil || c.budget.host > 0 {
 		return nil
 	}
-	return rankCounts{c.size, c.localRanks()}.check(c.st, &p, int64(ram.Total()))
+	return rankCounts{c.size, c.localRanks()}.check(c.st, &p, false, int64(ram.Total()))
 }
 
 // check returns an error with advice if this host's ranks need more memory than the host has, even by the lower bound
 // of sizing.Needs. The last argument is the host's memory in bytes. The advice assumes that all hosts are like this
 // one. If the sampler is nil, check assumes micro-batches of one row. It returns nil if the model cannot report its
 // sizes (see describer).
-func (at rankCounts) check(st *State, p *Sampler, host int64) error {
+func (at rankCounts) check(st *State, p *Sampler, onGPU bool, host int64) error {
 	if _, describes := st.Model.(describer); !describes || st.Optimizer == nil || host == 0 {
 		return nil
 	}
@@ -62,6 +62,7 @@ func (at rankCounts) check(st *State, p *Sampler, host int64) error {
 	if err != nil || at.ranks > sizing.MostRanks {
 		return nil // training reports what is wrong with the model
 	}
+	d.OnGPU = onGPU
 	needs, least, known := sizing.Needs(d, c)
 	if !known || least <= host {
 		return nil
@@ -72,6 +73,7 @@ func (at rankCounts) check(st *State, p *Sampler, host int64) error {
 	if d, err = st.description(c.Request(), batches); err != nil {
 		return err
 	}
+	d.OnGPU = onGPU
 	plan, err := sizing.Decide(d, c)
 	if err != nil {
 		return err

@@ -45,10 +45,21 @@ func TestShortMemoryIsSaidWithWhatWouldFit(t *testing.T) {
 		{1, nil, 1, "no division of 4 ranks fits, and the smallest (Split: 4) needs"},
 	} {
 		st := &State{Model: sketched{}, Optimizer: stateless{}, Split: c.split}
-		err := rankCounts{4, 4}.check(st, c.sampler, c.gib<<30)
+		err := rankCounts{4, 4}.check(st, c.sampler, false, c.gib<<30)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("Split %d in %d GiB: got %v, want %q", c.split, c.gib, err, c.want)
 		}
+	}
+}
+
+func TestHostMemoryForGPUsExcludesActivations(t *testing.T) {
+	st := &State{Model: sketched{}, Optimizer: stateless{}, Split: 2}
+	const state = 4 << 30 // the weights and gradients of two replicas
+	if err := (rankCounts{4, 4}).check(st, nil, true, state); err != nil {
+		t.Error(err)
+	}
+	if err := (rankCounts{4, 4}).check(st, nil, true, state-1); err == nil || !strings.Contains(err.Error(), "a rank needs") {
+		t.Errorf("with too little memory: %v", err)
 	}
 }
 
@@ -82,10 +93,10 @@ func TestShardedStateIsCheckedAgainstItsLowerBound(t *testing.T) {
 			continue
 		}
 		c.st.Optimizer = stateless{}
-		if err := (rankCounts{16, 4}).check(&c.st, nil, c.mib<<20); err != nil {
+		if err := (rankCounts{16, 4}).check(&c.st, nil, false, c.mib<<20); err != nil {
 			t.Errorf("%s in %d MiB: %v", name, c.mib, err)
 		}
-		if err := (rankCounts{16, 4}).check(&c.st, nil, c.mib<<20-1); err == nil || !strings.Contains(err.Error(), "a rank needs") {
+		if err := (rankCounts{16, 4}).check(&c.st, nil, false, c.mib<<20-1); err == nil || !strings.Contains(err.Error(), "a rank needs") {
 			t.Errorf("%s in less than %d MiB: %v", name, c.mib, err)
 		}
 	}

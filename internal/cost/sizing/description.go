@@ -40,6 +40,7 @@ type Description struct {
 	SecondCopy  bool
 	BucketBytes int     // 0 if the job chooses the size of its buckets
 	WireBytes   float64 // per gradient element in transit; 0 for float32
+	OnGPU       bool    `json:"-"` // the activations take no host memory
 
 	Divisible      bool // the optimizer can be sharded, which ShardOptimizer, ShardParameters, Split and Stages require
 	NormBased      bool // the optimizer needs the norms of whole tensors, which rules out Split

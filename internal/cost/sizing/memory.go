@@ -162,6 +162,9 @@ func (j *job) buffers(w load) float64 {
 // activations returns the number of elements that a pipeline stage keeps for the backward passes of its in-flight
 // micro-batches, and an estimate of the temporary memory that it needs besides.
 func (j *job) activations(stage int) (kept, temporary float64) {
+	if j.model.OnGPU {
+		return 0, 0
+	}
 	for chunk, run := range j.chunks(stage) {
 		each, scratch := 0.0, 0.0
 		for i, l := range run {

@@ -63,7 +63,7 @@ func (p *process) checkCompiledDevice(st *State) error {
 func (st *State) fallbackReason() string {
 	switch {
 	case st.needsCPU() && st.sharded():
-		return "the whole step runs on the CPU, because " + st.distribution() + " cannot update embedding rows on the GPU"
+		return fmt.Sprintf("the whole step runs on the CPU, because %T cannot update embedding rows on the GPU with %s", st.Optimizer, st.distribution())
 	case st.needsCPU():
 		return fmt.Sprintf("the whole step runs on the CPU, because %T cannot update embedding rows on the GPU", st.Optimizer)
 	}

@@ -4,17 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
 
 	"github.com/gorun-ml/gorun/internal/compute/gpuhandle"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels/cuda"
-	"github.com/gorun-ml/gorun/kernels/optim"
 	"github.com/gorun-ml/gorun/worker/device"
-	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 	"github.com/gorun-ml/gorun/worker/internal/offload"
 	"github.com/gorun-ml/gorun/worker/internal/rankgpu"
-	"github.com/gorun-ml/gorun/worker/internal/tensor"
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
@@ -56,7 +52,7 @@ func (p *process) openDevice(st *State) error {
 // modelDevice returns the device on which the model uses this rank's GPU.
 func (p *process) modelDevice(st *State) program.Device {
 	if st.partitioned() {
-		return offload.Device{GPU: p.gpu}
+		return offload.Device{GPU: p.gpu, Shards: &st.gpuShards}
 	}
 	return p.gpu
 }
@@ -129,17 +125,9 @@ func (p *process) gpuAccess() rankgpu.Access {
 }
 
 // needsCPU reports whether the model must stay on the CPU. This is the case if the model has sparse embedding
-// tables and the optimizer runs only on the CPU, as a sharded one does. The tables are too large to copy in each step.
+// tables and the optimizer runs only on the CPU. The tables are too large to copy in each step.
 func (st *State) needsCPU() bool {
 	return !st.updatesOnGPU() && len(sparseParams(st.Model)) > 0
-}
-
-// updatesOnGPU reports whether the optimizer can run on a GPU. A sharded optimizer cannot.
-func (st *State) updatesOnGPU() bool {
-	if o := tensor.MatricesOf(st.Optimizer); o != nil && !implements[tensor.MatrixLauncher](o) {
-		return false
-	}
-	return implements[DeviceOptimizer](st.Optimizer) && !st.sharded()
 }
 
 // rounding returns the precision of matrix multiplication inputs on a GPU.
@@ -165,21 +153,8 @@ func (p *process) closeDevice(st *State) error {
 	if p.gpu == nil {
 		return nil
 	}
-	err := errors.Join(p.placeState(st, false), st.Model.(DeviceModel).ComputeOn(st.cpuDevice()), p.assignment.Close())
+	err := errors.Join(st.releaseGPU(), st.Model.(DeviceModel).ComputeOn(st.cpuDevice()), p.assignment.Close())
 	p.gpu = nil
-	return err
-}
-
-// placeState moves the parameters to the GPU, where they stay, or back to the host.
-func (p *process) placeState(st *State, onGPU bool) (err error) {
-	switch {
-	case onGPU && st.placement == nil:
-		st.placement, err = newPlacement(p.gpu, st)
-	case !onGPU && st.placement != nil:
-		st.Optimizer.(DeviceOptimizer).RunOn(new(optim.Processor))
-		err = st.placement.Close()
-		st.placement = nil
-	}
 	return err
 }
 
@@ -189,21 +164,6 @@ func (s *Session) Device() string {
 		return control.DeviceCPU
 	}
 	return s.p.gpu.String()
-}
-
-// placeState moves the state to the device that the model was compiled for.
-func (s *Session) placeState() error {
-	p := s.p
-	if p.gpu == nil {
-		return nil
-	}
-	if p.compiledForCPU(s.st) {
-		return errors.Join(p.checkCompiledDevice(s.st), p.placeState(s.st, false))
-	}
-	if s.gen.ID == 1 {
-		s.describeGPU()
-	}
-	return p.placeState(s.st, true)
 }
 
 // describeGPU logs the GPU that the model runs on, and what keeps it from its full speed.
@@ -216,28 +176,7 @@ func (s *Session) describeGPU() {
 	if s.st.rounding() == cuda.Exact {
 		s.Log("note: the tensor cores are unused: set State.TF32 or State.BFloat16 to use them")
 	}
-	switch {
-	case s.st.partitioned():
-		s.Log("note: with %s, the weights and the optimizer stay on the host, and each pass uploads the weights", s.st.distribution())
-	case !s.st.updatesOnGPU():
+	if !s.st.updatesOnGPU() {
 		s.Log("note: the optimizer cannot run on the GPU, so each step copies the gradients to the CPU for the update, and the weights back")
 	}
-}
-
-// newPlacement allocates the trained state on the GPU. If the optimizer cannot run there, it returns nil: the
-// parameters stay on the host and the model uploads them in each step.
-func newPlacement(gpu *device.GPU, st *State) (*gradsync.Placement, error) {
-	if !st.updatesOnGPU() {
-		return nil, nil
-	}
-	frozen, _ := st.base()
-	p, err := gradsync.NewPlacement(gpu, internalTensors(slices.Concat(st.Model.Params(), st.optimizer)), internalTensors(frozen))
-	if o, ok := tensor.MatricesOf(st.Optimizer).(tensor.MatrixLauncher); ok && err == nil {
-		err = p.Reserve(o.Scratch())
-	}
-	if err != nil {
-		return nil, errors.Join(err, p.Close())
-	}
-	st.Optimizer.(DeviceOptimizer).RunOn(gpu)
-	return p, nil
 }

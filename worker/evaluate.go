@@ -108,6 +108,11 @@ func (e *evaluator) computeMeans(w evalPass) (_ []float64, err error) {
 			return nil, failed
 		}
 	}
+	end, err := e.st.placement.BeginReadOnly()
+	if err != nil {
+		return nil, err
+	}
+	defer end()
 	sums, err := e.sumShare(w)
 	if err != nil {
 		return nil, err
@@ -164,9 +169,6 @@ func (e *evaluator) compileForEvaluation() error {
 func (e *evaluator) sumShare(w evalPass) ([]float64, error) {
 	m, p := e.st.Model, e.parallel
 	f, err := newFeed(m)
-	if err == nil {
-		err = e.st.placement.Upload()
-	}
 	if err != nil {
 		return nil, err
 	}

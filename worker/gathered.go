@@ -133,6 +133,9 @@ func (s *Session) offerWhole(wanted bool) {
 // gatherWhole gathers the full trained weights of a partitioned model on rank 0. If chosen is another version of
 // the weights, such as their moving average, it gathers that version too. It is collective.
 func (s *Session) gatherWhole(chosen shardstore.Version) (err error) {
+	if err := s.st.placement.DownloadWeights(); err != nil {
+		return err
+	}
 	if s.saving.catalog == nil {
 		if s.saving.catalog, err = s.saving.newCatalog(); err != nil {
 			return err

@@ -50,7 +50,7 @@ func (s *Session) Trained() []checkpoint.Tensor {
 	if s.st.partitioned() {
 		return s.trainedWhole()
 	}
-	if err := s.st.placement.Download(); err != nil {
+	if err := s.st.placement.DownloadWeights(); err != nil {
 		s.fail(err)
 	}
 	return stored(s.st.weights(s.chosen()))

@@ -68,15 +68,17 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 		cause = nil
 	}
 	s.saving.end(err)
+	var returned error
 	if s.at.Left {
 		p.doing.Set(steptime.Waits)
-		if s.resizer.prepare() == nil && comm.Barrier() == nil {
+		returned = st.returnFromGPU() // before the shards move
+		if returned == nil && s.resizer.prepare() == nil && comm.Barrier() == nil {
 			cause = err // safe after the barrier: the abort cannot overtake any data
 		}
 	}
 	mesh.Close(cause) // tells waiting peers why this rank gave up
 	// The state must be copied back from the device, or this rank cannot continue.
-	closed := errors.Join(s.stepper.leave(), s.parallel.disconnectModel(s.st), st.host.Leave(), comm.Close(), s.stepper.free(), st.placement.MoveToHost())
+	closed := errors.Join(s.stepper.leave(), s.parallel.disconnectModel(s.st), st.host.Leave(), comm.Close(), s.stepper.free(), returned, st.returnFromGPU())
 	if device.Gone(err) {
 		return err // the other errors are consequences
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/hostshare"
 	"github.com/gorun-ml/gorun/worker/internal/input"
 	"github.com/gorun-ml/gorun/worker/internal/mesh"
+	"github.com/gorun-ml/gorun/worker/internal/offload"
 	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 )
 
@@ -136,6 +137,7 @@ type State struct {
 	data       *dataRecord    // fingerprint of the training data; nil if it was not checked
 	written    []bool         // sumReplica.written, preserved across generations
 	placement  *gradsync.Placement
+	gpuShards  offload.Shards          // creates the placement of a sharded state
 	copies     *[2]shardstore.Gathered // on rank 0 of a partitioned model: the trained and the chosen weights
 	peerAccess bool                    // GPUs may sum gradients by peer access; same on all ranks
 }

@@ -146,6 +146,9 @@ func (st *State) newOptimizer(k mesh.Key, params []tensor.Tensor) (shardstore.Op
 		o = o.(ShardableOptimizer).Another()
 	}
 	result := shardstore.Optimizer{Matrices: tensor.MatricesOf(o)}
+	if movable, ok := o.(DeviceOptimizer); ok {
+		result.RunOn = movable.RunOn
+	}
 	if result.Matrices != nil {
 		result.Matrices.SetMatrices(st.store.Layout.MatricesOf(k, params))
 	}

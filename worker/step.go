@@ -56,6 +56,9 @@ type stepper struct {
 	owned    [][]int            // by bucket and peer: the elements that the peer publishes; nil if none are published
 	words    []int64            // the control vector, followed by a hash and its complement for each coordinate
 
+	// On a GPU: the weights that this rank sends to its data-parallel peers, and those that publish receives from them.
+	sent, received []tensor.Tensor
+
 	// The current step.
 	step          Step
 	batch         *input.Batch // its samples; nil if each micro-batch is read straight into the model
@@ -95,7 +98,10 @@ func (s *Session) newStepper() (x *stepper, err error) {
 	}
 	config := gradsync.Config{
 		Comm: x.groups.Data, Lanes: lanes, Layout: layout, Sparse: sparseParams(st.Model), Limits: s.net.bucketLimits(), Memory: s.p.buckets,
-		Placement: st.placement, PeerAccess: st.peerAccess, NeedsNorm: st.ClipNorm != 0, Timer: &x.timings, Activity: x.doing,
+		PeerAccess: st.peerAccess, NeedsNorm: st.ClipNorm != 0, Timer: &x.timings, Activity: x.doing,
+	}
+	if !st.sharded() { // shards get their gradients from host memory, which recovery relies on
+		config.Placement = st.placement
 	}
 	if binder, ok := st.Model.(GradientBinder); ok && st.microBatches == 1 && !st.ShardParameters {
 		config.Binder = binder
@@ -114,6 +120,7 @@ func (s *Session) newStepper() (x *stepper, err error) {
 		x.lookups = x.tables.NewSteps(x.feed, st.microBatches)
 	}
 	x.planShards()
+	x.listExchangedWeights()
 	x.connectShards(s.rank)
 	x.timings.Open(x.doing)
 	return x, nil
@@ -136,6 +143,21 @@ func (x *stepper) planShards() {
 		}
 		for _, i := range published {
 			x.owned[buckets.Of(i)][x.assignment.Owners[x.Coordinate][i]] += module.Tensors[i].Len
+		}
+	}
+}
+
+// listExchangedWeights sets x.sent and x.received. It must follow planShards.
+func (x *stepper) listExchangedWeights() {
+	if x.st.placement == nil || x.fsdp == nil && x.owned == nil {
+		return
+	}
+	store := x.st.store
+	for _, i := range store.Module().With(store.Layout.Rule) {
+		if x.assignment.Owners[x.Coordinate][i] == x.groups.Data.Rank() {
+			x.sent = append(x.sent, store.Find(mesh.ParamKey(x.Coordinate, i)).Weights[0].Tensor(shardstore.Trained))
+		} else if x.fsdp == nil {
+			x.received = append(x.received, store.Model[i].Tensor(shardstore.Trained))
 		}
 	}
 }

@@ -114,6 +114,10 @@ func (st *State) updateShards(u update) error {
 	if err := st.store.Update(u.Rate, u.Factor); err != nil {
 		return err
 	}
+	if err := st.gpuShards.Wait(); err != nil {
+		st.ready, st.torn = false, true
+		return err
+	}
 	if len(st.pending.stats) > 0 {
 		st.Model.(Observer).Absorb(st.pending.stats, int(u.Samples))
 	}
@@ -152,6 +156,9 @@ func optimize(o Optimizer, rate, factor float64, params, grads []Tensor, rows []
 // buffers. If it fails, the step stays applied, and recovery broadcasts each weight from a rank that updated it.
 func (x *stepper) publish() error {
 	st := x.st
+	if err := st.placement.DownloadTensors(x.sent); err != nil { // FSDP sends them in the next pass
+		return err
+	}
 	if x.owned == nil || st.cached { // the step was skipped, or no rank caches any weights
 		st.cached = !x.spare()
 		return nil
@@ -183,7 +190,7 @@ func (x *stepper) publish() error {
 		}
 	}
 	st.cached = true
-	return nil
+	return st.placement.UploadTensors(x.received)
 }
 
 // updateAverage updates the exponential moving average of the weights (State.Average) after a step. It skips the
@@ -192,7 +199,7 @@ func (st *State) updateAverage() error {
 	if st.average == nil {
 		return nil
 	}
-	err := st.placement.Download()
+	err := st.placement.DownloadWeights()
 	st.store.UpdateAverage(st.averageShare(st.step))
 	return err
 }
@@ -223,7 +230,7 @@ func (st *State) keepIfBest() error {
 	if !st.bestIsCurrent() {
 		return nil
 	}
-	err := st.placement.Download()
+	err := st.placement.DownloadWeights()
 	st.store.KeepBest(st.evaluated())
 	return err
 }

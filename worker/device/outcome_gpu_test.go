@@ -78,12 +78,12 @@ func flatten(tensors []worker.Tensor) (all []float32) {
 	return all
 }
 
-// A result is what a model has after two steps.
+// A result holds a model's values after two steps.
 type result struct {
 	weights     []float32    // only on rank 0
 	outputs     [2][]float32 // by sample
 	device      string
-	staleOnHost bool // a step left the host's weights as they were
+	staleOnHost bool // a step left hostState unchanged
 }
 
 func (r *result) evaluate(_ context.Context, s *worker.Session) error {
@@ -94,29 +94,41 @@ func (r *result) evaluate(_ context.Context, s *worker.Session) error {
 	return err
 }
 
+func trainedWeights(s *worker.Session) []float32 {
+	var trained []worker.Tensor
+	for _, t := range s.Trained() {
+		trained = append(trained, worker.Tensor{Name: t.Name, Data: t.Data})
+	}
+	return flatten(trained)
+}
+
+// optimizerDevice returns where the optimizer ran.
+func (r *result) optimizerDevice() string {
+	if r.staleOnHost {
+		return "GPU"
+	}
+	return "CPU"
+}
+
 func train(ctx context.Context, st *worker.State) (r result, err error) {
 	err = worker.Run(ctx, st, func(ctx context.Context, s *worker.Session) error {
 		for step := range s.Steps(worker.Sampler{Samples: 4, Batch: 2, Epochs: 1}) {
-			before := flatten(st.Model.Params())
+			before := hostState(st)
 			if _, err := s.Train(step, readSample); err != nil {
 				return err
 			}
-			r.staleOnHost = r.staleOnHost || slices.Equal(flatten(st.Model.Params()), before)
+			r.staleOnHost = r.staleOnHost || slices.Equal(hostState(st), before)
 		}
 		if err := r.evaluate(ctx, s); err != nil || s.Rank() != 0 {
 			return err
 		}
-		var trained []worker.Tensor
-		for _, t := range s.Trained() {
-			trained = append(trained, worker.Tensor{Name: t.Name, Data: t.Data})
-		}
-		r.device, r.weights = s.Device(), flatten(trained)
+		r.device, r.weights = s.Device(), trainedWeights(s)
 		return s.Err()
 	})
 	return r, err
 }
 
-// An outcome says where a model runs under --device cuda, and what shows that.
+// An outcome holds the devices that a model uses under --device cuda, and the evidence.
 type outcome struct{ passes, update, check string }
 
 // observe trains on the GPU and on the CPU, and fails the test if the results differ.
@@ -139,10 +151,7 @@ func observe(t *testing.T, newState setup) outcome {
 		return outcome{"CPU", "CPU", "`--require-gpu` fails"}
 	}
 	compareWithCPU(t, got, newState)
-	if got.staleOnHost {
-		return outcome{"GPU", "GPU", "matches the CPU"}
-	}
-	return outcome{"GPU", "CPU", "matches the CPU"}
+	return outcome{"GPU", got.optimizerDevice(), "matches the CPU"}
 }
 
 func compareWithCPU(t *testing.T, got result, newState setup) {

@@ -9,8 +9,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/ebitengine/purego"
-
 	"github.com/gorun-ml/gorun/internal/control/seat"
 	"github.com/gorun-ml/gorun/internal/control/seat/seattest"
 	"github.com/gorun-ml/gorun/kernels/cuda/cudatest"
@@ -23,7 +21,11 @@ func stages(st *worker.State)          { st.Stages = 2 }
 func shardParameters(st *worker.State) { st.ShardParameters = true }
 
 // trainTwoRanks trains on two ranks that require a GPU. The result has the full model's weights.
-func trainTwoRanks(t *testing.T, newState setup) (r result, err error) {
+func trainTwoRanks(t *testing.T, newState setup) (result, error) {
+	return runTwoRanks(t, newState, train)
+}
+
+func runTwoRanks(t *testing.T, newState setup, run func(context.Context, *worker.State) (result, error)) (r result, err error) {
 	library, _ := cudatest.Library(t, os.Getenv)
 	states := make(chan *worker.State, 2)
 	for range cap(states) {
@@ -33,11 +35,11 @@ func trainTwoRanks(t *testing.T, newState setup) (r result, err error) {
 	job := seattest.Job{Ranks: cap(states), Main: func(ctx context.Context) error {
 		at, _ := seat.Of(ctx)
 		at.CUDADriver = library
-		own, err := train(seat.With(ctx, at), <-states)
+		own, err := run(seat.With(ctx, at), <-states)
 		mu.Lock()
 		defer mu.Unlock()
 		if own.weights != nil {
-			r.weights, r.device = own.weights, own.device
+			r.weights, r.device, r.staleOnHost = own.weights, own.device, own.staleOnHost
 		}
 		for sample, output := range own.outputs {
 			if output != nil {
@@ -52,19 +54,15 @@ func trainTwoRanks(t *testing.T, newState setup) (r result, err error) {
 
 // heldByDriver counts the fake driver's allocations and handles. It is 0 on a real GPU.
 func heldByDriver(t *testing.T) int32 {
-	library, fake := cudatest.Library(t, os.Getenv)
-	if !fake {
+	if _, fake := cudatest.Library(t, os.Getenv); !fake {
 		return 0
 	}
-	handle, err := purego.Dlopen(library, purego.RTLD_NOW)
-	must(t, err)
-	var held func() int32
-	purego.RegisterLibFunc(&held, handle, "fakeHeld")
-	return held()
+	return fakeFunction[func() int32](t, "fakeHeld")()
 }
 
 // observePartitioned compares two ranks on the GPU with the whole model on the CPU.
 func observePartitioned(t *testing.T, newState setup) outcome {
+	newState = newState.with(watched)
 	before := heldByDriver(t)
 	got, err := trainTwoRanks(t, newState)
 	must(t, err)
@@ -73,7 +71,7 @@ func observePartitioned(t *testing.T, newState setup) outcome {
 	}
 	compareWithCPU(t, got, newState.with(func(st *worker.State) { st.Split, st.Stages, st.ShardParameters = 0, 0, false }))
 	passes, _, _ := strings.Cut(got.device, " ")
-	return outcome{passes, "[CPU](#models-larger-than-one-gpu)", "matches the CPU, on two ranks"}
+	return outcome{passes, got.optimizerDevice(), "matches the CPU, on two ranks"}
 }
 
 func TestPartitionedModelWithoutKernelFailsToRequireGPU(t *testing.T) {

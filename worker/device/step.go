@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/compute/gpuhandle"
 	"github.com/gorun-ml/gorun/kernels/cuda"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/program"
@@ -105,6 +106,9 @@ func (s *step) Run(d op.Draw, ready func(hook int)) error {
 		return err
 	}
 	defer leave()
+	if err := gpuhandle.Refresh(s.gpu); err != nil {
+		return err
+	}
 	if err := s.prepare(d); err != nil {
 		return s.gpu.wrap(err)
 	}

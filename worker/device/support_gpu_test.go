@@ -50,8 +50,11 @@ var features = []feature{
 	{"`Accumulate`, `Recompute`, `ClipNorm`", []setup{gpt.with(func(st *worker.State) {
 		st.Accumulate, st.Recompute, st.ClipNorm = 2, true, 0.5
 	})}},
-	{"`ShardOptimizer`", []setup{mlp.with(shardOptimizer)}},
-	{"`ShardOptimizer` with a `Sparse` embedding", []setup{layers(sparse).with(shardOptimizer)}},
+	{"`ShardOptimizer`", []setup{sharded, layers(sparse).with(shardOptimizer)}},
+	{"Sharded `LAMB`, `LARS`, `Muon`", []setup{
+		sharded.with(optimizedBy[optimizer.LAMB]), sharded.with(optimizedBy[optimizer.LARS]), sharded.with(optimizedBy[optimizer.Muon]),
+	}},
+	{"Sharded `Muon` with a `Sparse` embedding", []setup{layers(sparse, nn.Linear{Out: 3}).with(shardOptimizer).with(optimizedBy[optimizer.Muon])}},
 	{"`ShareState`", []setup{gpt.with(func(st *worker.State) { st.ShareState = true })}},
 }
 
@@ -59,7 +62,7 @@ var partitionedFeatures = []feature{
 	{"`Split`", append(transformers(split), gpt.with(split))},
 	{"`Stages`", transformers(stages)},
 	{"`ShardParameters`", transformers(shardParameters)},
-	{"`Divided` embedding", []setup{layers(nn.Embedding{Vocabulary: 12, Width: 5, Divided: true})}},
+	{"The rows of a `Divided` embedding", []setup{layers(nn.Embedding{Vocabulary: 12, Width: 5, Divided: true})}},
 }
 
 var (
@@ -69,6 +72,7 @@ var (
 
 	// The hidden matrices are wide, square and tall.
 	mlp          = layers(embedding, nn.Linear{Out: 7}, nn.Tanh{}, nn.Linear{Out: 7}, nn.Tanh{}, nn.Linear{Out: 3})
+	sharded      = mlp.with(shardOptimizer)
 	gpt          = layers(nn.GPT{Vocabulary: 12, Width: 8, Heads: 2, Blocks: 2})
 	cpuOnlyLayer = nn.Func(func(b *nn.Builder, x nn.Value) nn.Value { return b.Op(cpuOnly{op.ReLU{}}, x) })
 )

@@ -14,6 +14,7 @@ type Handle struct {
 	usesBLAS bool
 	compute  *cuda.Stream
 	address  Resolver
+	refresh  func() error
 }
 
 // A Resolver returns the device address of a host array's mirror, and reports whether it has one.
@@ -21,7 +22,7 @@ type Resolver func([]float32) (cuda.Pointer, bool)
 
 // New returns the handle of a GPU that runs its kernels on compute.
 func New(device *cuda.Device, usesBLAS bool, compute *cuda.Stream, address Resolver) Handle {
-	return Handle{device, usesBLAS, compute, address}
+	return Handle{device, usesBLAS, compute, address, func() error { return nil }}
 }
 
 // A GPU embeds a Handle.
@@ -34,6 +35,12 @@ func Open(gpu GPU) (*cuda.Stream, Resolver) {
 	h := gpu.self()
 	return h.compute, h.address
 }
+
+// SetRefresh sets the function that Refresh calls.
+func SetRefresh(gpu GPU, refresh func() error) { gpu.self().refresh = refresh }
+
+// Refresh lets the owner of the mirrors upload those that are stale. A program calls it before it runs.
+func Refresh(gpu GPU) error { return gpu.self().refresh() }
 
 // UsesBLAS reports whether gpu multiplies matrices with cuBLAS.
 func UsesBLAS(gpu GPU) bool { return gpu.self().usesBLAS }

@@ -4,10 +4,19 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/gorun-ml/gorun/internal/compute/gpuhandle"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/device"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
+
+// State lists the arrays that a Placement mirrors on a GPU.
+type State struct {
+	Weights []tensor.Tensor
+	Moments []tensor.Tensor // the optimizer's state; its integer counters stay on the host
+	Frozen  []tensor.Tensor // uploaded only once
+	Scratch [][]float32     // never copied
+}
 
 // A Placement tracks whether the parameters and optimizer state are on the host or on a GPU. During GPU training the
 // host's copy is stale:
@@ -16,102 +25,72 @@ import (
 //	        ◄──MoveToHost────           the host reads and writes: between loops over Steps, and to repair
 //	        ◄───Download─────           the host only reads: to save
 //
-// A nil Placement means that they are always in host memory.
+// While the host's copy is authoritative, each program that runs on the GPU first uploads the weights. A nil Placement
+// means that they are always in host memory.
 type Placement struct {
 	gpu           *device.GPU
-	tensors       []tensor.Tensor // mirrored on the GPU
-	frozen        []tensor.Tensor // also mirrored, but uploaded only once
-	scratch       []tensor.Tensor // also mirrored, but never copied
+	state         State
+	held          [][]byte
 	onDevice      bool
+	readOnly      bool  // both copies of the weights are current
 	peerAccessErr error // why peer access between the GPUs is unavailable, or nil
 }
 
-// NewPlacement allocates GPU copies of the trained tensors, which are the parameters and the optimizer state. It also
-// uploads the frozen tensors.
-func NewPlacement(gpu *device.GPU, trained, frozen []tensor.Tensor) (*Placement, error) {
-	p := &Placement{gpu: gpu}
-	for _, t := range trained {
-		if t.Data.Type != kernels.Float32 {
-			continue // a counter, which the optimizer reads on the host
-		}
-		if err := gpu.Hold(t.Data.Bytes); err != nil {
-			return nil, errors.Join(err, p.Close())
-		}
-		p.tensors = append(p.tensors, t)
+// NewPlacement allocates the state on a GPU, and uploads its frozen tensors.
+func NewPlacement(gpu *device.GPU, state State) (*Placement, error) {
+	p := &Placement{gpu: gpu, state: state}
+	if err := p.allocate(); err != nil {
+		return nil, errors.Join(err, p.Close())
 	}
-	for _, t := range frozen {
-		if err := gpu.Hold(t.Data.Bytes); err != nil {
-			return nil, errors.Join(err, p.Close())
-		}
-		p.frozen = append(p.frozen, t)
-		if err := gpu.Upload(kernels.As[float32](t.Data)); err != nil {
-			return nil, errors.Join(err, p.Close())
-		}
-	}
+	gpuhandle.SetRefresh(gpu, p.refresh)
 	return p, nil
+}
+
+func (p *Placement) allocate() error {
+	arrays := slices.Clone(p.state.Scratch)
+	for _, t := range slices.Concat(p.state.Weights, p.state.Moments, p.state.Frozen) {
+		if t.Data.Type == kernels.Float32 {
+			arrays = append(arrays, kernels.As[float32](t.Data))
+		}
+	}
+	for _, x := range arrays {
+		if err := p.gpu.Hold(kernels.Of(x).Bytes); err != nil {
+			return err
+		}
+		p.held = append(p.held, kernels.Of(x).Bytes)
+	}
+	return p.transfer(p.gpu.Upload, p.state.Frozen)
+}
+
+// transfer uploads or downloads those of the tensors that have a mirror.
+func (p *Placement) transfer(one func([]float32) error, tensors []tensor.Tensor) error {
+	for _, t := range tensors {
+		if t.Data.Type != kernels.Float32 || !p.gpu.Holds(kernels.As[float32](t.Data)) {
+			continue
+		}
+		if err := one(kernels.As[float32](t.Data)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // GPU returns the device that has the copies.
 func (p *Placement) GPU() *device.GPU { return p.gpu }
 
-// Reserve allocates GPU copies of arrays that hold nothing between steps.
-func (p *Placement) Reserve(arrays [][]float32) error {
-	for _, x := range arrays {
-		t := tensor.Tensor{Data: kernels.Of(x)}
-		if err := p.gpu.Hold(t.Data.Bytes); err != nil {
-			return err
-		}
-		p.scratch = append(p.scratch, t)
-	}
-	return nil
-}
+// resident reports whether the GPU's copy is authoritative. Otherwise the methods below that copy tensors for one side
+// to read do nothing.
+func (p *Placement) resident() bool { return p != nil && p.onDevice }
 
 // MoveToDevice uploads the parameters and optimizer state if necessary, and makes the GPU's copy the authoritative
 // one.
 func (p *Placement) MoveToDevice() error {
-	err := p.Upload()
-	if p != nil && err == nil {
-		p.onDevice = true
-	}
-	return err
-}
-
-// Upload copies the parameters and optimizer state to the GPU for read-only use, unless the GPU's copy is already
-// authoritative.
-func (p *Placement) Upload() error {
 	if p == nil || p.onDevice {
 		return nil
 	}
-	for _, t := range p.tensors {
-		if err := p.gpu.Upload(kernels.As[float32](t.Data)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// Download copies the parameters and optimizer state to the host for read-only use, if the GPU's copy is
-// authoritative.
-func (p *Placement) Download() error {
-	if p == nil || !p.onDevice {
-		return nil
-	}
-	for _, t := range p.tensors {
-		if err := p.gpu.Download(kernels.As[float32](t.Data)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// DownloadRange downloads bytes [lo, hi) of t. It ignores errors, because a failing device also fails the step.
-func (p *Placement) DownloadRange(t tensor.Tensor, lo, hi int) {
-	if p == nil || !p.onDevice || t.Data.Type != kernels.Float32 {
-		return
-	}
-	if x := kernels.As[float32](t.Data)[lo/4 : (hi+3)/4]; p.gpu.Holds(x) {
-		_ = p.gpu.Download(x)
-	}
+	err := p.transfer(p.gpu.Upload, slices.Concat(p.state.Weights, p.state.Moments))
+	p.onDevice = err == nil
+	return err
 }
 
 // MoveToHost downloads the parameters and optimizer state if necessary, and makes the host's copy the authoritative
@@ -124,6 +103,67 @@ func (p *Placement) MoveToHost() error {
 	return err
 }
 
+// refresh uploads the weights if the host may have changed them.
+func (p *Placement) refresh() error {
+	if p.onDevice || p.readOnly {
+		return nil
+	}
+	return p.transfer(p.gpu.Upload, p.state.Weights)
+}
+
+// BeginReadOnly uploads the weights once for all programs that run until end is called. The host must not change them
+// in between.
+func (p *Placement) BeginReadOnly() (end func(), err error) {
+	if p == nil {
+		return func() {}, nil
+	}
+	err = p.refresh()
+	p.readOnly = err == nil
+	return func() { p.readOnly = false }, err
+}
+
+// Download makes the host's copy of the parameters and optimizer state current.
+func (p *Placement) Download() error {
+	if !p.resident() {
+		return nil
+	}
+	return p.DownloadTensors(slices.Concat(p.state.Weights, p.state.Moments))
+}
+
+// DownloadWeights makes the host's copy of the parameters current.
+func (p *Placement) DownloadWeights() error {
+	if !p.resident() {
+		return nil
+	}
+	return p.DownloadTensors(p.state.Weights)
+}
+
+// DownloadTensors makes the host's copy of some tensors current.
+func (p *Placement) DownloadTensors(tensors []tensor.Tensor) error {
+	if !p.resident() {
+		return nil
+	}
+	return p.transfer(p.gpu.Download, tensors)
+}
+
+// UploadTensors replaces the authoritative copy of some tensors with the host's.
+func (p *Placement) UploadTensors(tensors []tensor.Tensor) error {
+	if !p.resident() {
+		return nil
+	}
+	return p.transfer(p.gpu.Upload, tensors)
+}
+
+// DownloadRange downloads bytes [lo, hi) of t. It ignores errors, because a failing device also fails the step.
+func (p *Placement) DownloadRange(t tensor.Tensor, lo, hi int) {
+	if !p.resident() || t.Data.Type != kernels.Float32 {
+		return
+	}
+	if x := kernels.As[float32](t.Data)[lo/4 : (hi+3)/4]; p.gpu.Holds(x) {
+		_ = p.gpu.Download(x)
+	}
+}
+
 // scale sets the factor by which the GPU multiplies gradients when it converts them to lower precision for sending.
 func (p *Placement) scale(s Scale) {
 	if p != nil {
@@ -131,15 +171,15 @@ func (p *Placement) scale(s Scale) {
 	}
 }
 
-// Close releases the GPU copies.
+// Close releases the GPU copies. The Placement remains usable, and holds nothing.
 func (p *Placement) Close() error {
 	if p == nil {
 		return nil
 	}
 	var errs []error
-	for _, t := range slices.Concat(p.tensors, p.frozen, p.scratch) {
-		errs = append(errs, p.gpu.Release(t.Data.Bytes))
+	for _, x := range p.held {
+		errs = append(errs, p.gpu.Release(x))
 	}
-	p.tensors, p.frozen, p.scratch = nil, nil, nil
+	p.state, p.held = State{}, nil
 	return errors.Join(errs...)
 }

@@ -4,7 +4,7 @@ package hostgpu
 
 import "slices"
 
-// A Load says how much of a GPU's memory is in use.
+// A Load classifies how much of a GPU's memory is in use.
 type Load int
 
 // The loads, from best to worst.
@@ -25,7 +25,7 @@ func LoadOf(free, total uint64) Load {
 	return Idle
 }
 
-// A Status is what is known about a GPU.
+// A Status describes the use and the health of a GPU.
 type Status struct {
 	Ordinal int
 	Ranks   int  // that have claimed the GPU, in any job

@@ -1,12 +1,12 @@
-// Package offload runs programs on a GPU that holds only their activations. Parameters and gradients stay in host
-// memory, and cross to the GPU for the one operator that uses them:
+// Package offload runs the programs of a partitioned model on a GPU. The GPU holds the activations and, if it has room,
+// the rank's Shards. Any other operand is in host memory, and crosses to the GPU for the one operator that uses it:
 //
-//	host   weights, inputs ──┐              ┌──► gradients, outputs
-//	GPU                      └─► operator ──┤
-//	           activations ─────►           └──► activations
+//	host   inputs, other weights ──┐              ┌──► gradients, outputs
+//	GPU                            └─► operator ──┤
+//	         activations, shards ─────►           └──► activations
 //
-// A step therefore reads and writes host memory at the same instructions as a step on the CPU. Parameter sharding,
-// pipeline stages and their recovery need no other knowledge of the device.
+// A step therefore exchanges data with other ranks at the same instructions as a step on the CPU, so parameter
+// sharding and pipeline stages need no other knowledge of the device.
 package offload
 
 import (
@@ -20,7 +20,10 @@ import (
 )
 
 // A Device is a program.Device. Its steps are also program.Phased, program.Watched and program.Timed.
-type Device struct{ GPU gpuhandle.GPU }
+type Device struct {
+	GPU    gpuhandle.GPU
+	Shards *Shards
+}
 
 // Check returns a program.UnsupportedError if a Device can't run o, which may be nil.
 func Check(o op.Op) error {
@@ -67,8 +70,11 @@ func (d Device) LoadSlots(s program.Slots, outputs [][]program.Value) ([][]progr
 		}
 		staging, kept = max(staging, stagingSize(p)), kept+s.Counts[i]*p.Kept
 	}
-	m := &memory{gpu: d.GPU}
-	if err := m.allocate(4*staging + s.Bytes()); err != nil {
+	m, bytes := &memory{gpu: d.GPU}, 4*staging+s.Bytes()
+	if err := d.Shards.makeRoom(bytes); err != nil {
+		return nil, err
+	}
+	if err := m.allocate(bytes); err != nil {
 		return nil, err
 	}
 	next, steps := m.staging.At(staging), make([][]program.Phased, len(s.Programs))
@@ -114,12 +120,13 @@ func stagingSize(p *program.Program) (most int) {
 type memory struct {
 	gpu              gpuhandle.GPU
 	stream           *cuda.Stream
+	mirror           gpuhandle.Resolver
 	staging, scratch cuda.Pointer
 	transit          []float32 // host memory for one all-reduce or one lent gradient
 }
 
 func (m *memory) allocate(bytes int) error {
-	m.stream, _ = gpuhandle.Open(m.gpu)
+	m.stream, m.mirror = gpuhandle.Open(m.gpu)
 	device, _, _ := m.stream.Handles()
 	return gpuhandle.Do(m.gpu, func() (err error) {
 		m.staging, err = device.Alloc(bytes)

@@ -29,6 +29,10 @@ func (s *step) apply(c *program.Instruction, d op.Draw) error {
 	l := &op.Launch{On: s.stream, Out: place(out), Saved: s.arena(c.Saved.Offset), Train: d.Train}
 	for i, v := range c.In {
 		t := &s.program.Tensors[v]
+		if at, resident := s.mirror(s.host[t.Root]); resident {
+			l.In = append(l.In, op.Place{Shape: t.Shape, At: at})
+			continue
+		}
 		l.In = append(l.In, place(t))
 		if t.Place == program.Arena {
 			continue

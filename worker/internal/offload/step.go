@@ -62,6 +62,9 @@ func (s *step) RunPhase(phase int, d op.Draw, ready func(hook int)) error {
 
 // run runs the instructions in [from, to), and waits for the GPU.
 func (s *step) run(from, to int, d op.Draw, ready func(hook int)) error {
+	if err := gpuhandle.Refresh(s.gpu); err != nil {
+		return err
+	}
 	return gpuhandle.Do(s.gpu, func() error {
 		for i := from; i < to; i++ {
 			if err := s.execute(i, d, ready); err != nil {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/kernels/optim"
 	"github.com/gorun-ml/gorun/worker/internal/cut"
 	"github.com/gorun-ml/gorun/worker/internal/mesh"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
@@ -49,6 +50,8 @@ type Optimizer struct {
 	Step func(rate, factor float64, params, grads []tensor.Tensor, rows []*tensor.Rows) error
 	// Matrices is nil unless the optimizer works on whole matrices (see Directions).
 	Matrices tensor.MatrixOptimizer
+	// RunOn selects the device of later steps. It is nil if the optimizer runs only on the CPU.
+	RunOn func(optim.Unit)
 }
 
 // A Shard is a part of the training state with its own optimizer. Each holder of a shard receives the same summed

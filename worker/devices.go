@@ -52,7 +52,7 @@ func (p *process) openDevice(st *State) error {
 // modelDevice returns the device on which the model uses this rank's GPU.
 func (p *process) modelDevice(st *State) program.Device {
 	if st.partitioned() {
-		return offload.Device{GPU: p.gpu, Shards: &st.gpuShards}
+		return offload.Device{GPU: p.gpu}
 	}
 	return p.gpu
 }

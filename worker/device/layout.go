@@ -3,6 +3,7 @@ package device
 import (
 	"unsafe"
 
+	"github.com/gorun-ml/gorun/internal/compute/gpuhandle"
 	"github.com/gorun-ml/gorun/kernels/cuda"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/program"
@@ -108,6 +109,12 @@ func (s *step) arrange() error {
 	}
 	for _, v := range s.program.Wanted {
 		l.wanted = append(l.wanted, l.results.add(s.program.Tensors[v].Shape.Size()))
+	}
+	if err := gpuhandle.HooksOf(s.gpu).MakeRoom(4 * (l.inputs.size + l.gradients.size + l.results.size)); err != nil {
+		return err
+	}
+	if s.version != s.gpu.version { // arrays have lost their mirrors
+		return s.arrange()
 	}
 	for _, b := range []*block{&l.inputs, &l.gradients, &l.results} {
 		if err := b.alloc(s.gpu.device); err != nil {

@@ -106,6 +106,27 @@ func TestShardsLeaveAFullGPU(t *testing.T) {
 	}
 }
 
+// With ShardOptimizer, the first pass allocates the gradients, after the shards have taken their memory.
+func TestShardsLeaveRoomOnGPUForGradients(t *testing.T) {
+	obey := fakeFunction[func(string) int32](t, "fakeObey")
+	t.Cleanup(func() { obey("") })
+	selectDevice(t, "cuda", "true")
+	wide := nn.Linear{Out: 1000}
+	newState := layers(embedding, wide, wide, wide, wide, wide).with(shardOptimizer).with(optimizedBy[optimizer.Adam])
+	var outcomes []string
+	for megabytes := 72; megabytes < 116; megabytes += 5 {
+		obey(fmt.Sprint("dry=1 memory=", megabytes*1e6))
+		if r, err := train(t.Context(), newState(t)); err != nil {
+			outcomes = append(outcomes, "fails")
+		} else {
+			outcomes = append(outcomes, r.device[:3])
+		}
+	}
+	if got := slices.Compact(slices.Clone(outcomes)); !slices.Equal(got, []string{"fails", "GPU"}) {
+		t.Errorf("with growing memory: %v, want failures only below one size", outcomes)
+	}
+}
+
 func TestPartitionedWeightsAreUploadedToTheGPUOnce(t *testing.T) {
 	uploaded := fakeFunction[func() int32](t, "fakeUploaded")
 	const width, steps = 300, 2

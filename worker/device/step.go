@@ -62,6 +62,9 @@ func (g *GPU) Load(p *program.Program) (_ program.Step, err error) {
 	for _, h := range p.Hooks {
 		s.hook[p.Tensors[h.Value].Root] = true
 	}
+	if err := gpuhandle.HooksOf(g).MakeRoom(p.Bytes()); err != nil {
+		return nil, err
+	}
 	if s.arena, err = g.device.Alloc(p.Bytes()); err != nil {
 		return nil, err
 	}
@@ -106,7 +109,7 @@ func (s *step) Run(d op.Draw, ready func(hook int)) error {
 		return err
 	}
 	defer leave()
-	if err := gpuhandle.Refresh(s.gpu); err != nil {
+	if err := gpuhandle.HooksOf(s.gpu).Refresh(); err != nil {
 		return err
 	}
 	if err := s.prepare(d); err != nil {

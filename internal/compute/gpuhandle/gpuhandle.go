@@ -14,7 +14,7 @@ type Handle struct {
 	usesBLAS bool
 	compute  *cuda.Stream
 	address  Resolver
-	refresh  func() error
+	hooks    Hooks
 }
 
 // A Resolver returns the device address of a host array's mirror, and reports whether it has one.
@@ -22,7 +22,7 @@ type Resolver func([]float32) (cuda.Pointer, bool)
 
 // New returns the handle of a GPU that runs its kernels on compute.
 func New(device *cuda.Device, usesBLAS bool, compute *cuda.Stream, address Resolver) Handle {
-	return Handle{device, usesBLAS, compute, address, func() error { return nil }}
+	return Handle{device, usesBLAS, compute, address, Hooks{func() error { return nil }, func(int) error { return nil }}}
 }
 
 // A GPU embeds a Handle.
@@ -36,11 +36,14 @@ func Open(gpu GPU) (*cuda.Stream, Resolver) {
 	return h.compute, h.address
 }
 
-// SetRefresh sets the function that Refresh calls.
-func SetRefresh(gpu GPU, refresh func() error) { gpu.self().refresh = refresh }
+// Hooks are the calls that programs make to the owner of a GPU's mirrors. By default they do nothing.
+type Hooks struct {
+	Refresh  func() error          // before a run: uploads the mirrors that are stale
+	MakeRoom func(bytes int) error // before an allocation: may release mirrors
+}
 
-// Refresh lets the owner of the mirrors upload those that are stale. A program calls it before it runs.
-func Refresh(gpu GPU) error { return gpu.self().refresh() }
+// HooksOf returns the hooks of gpu, to call or to replace.
+func HooksOf(gpu GPU) *Hooks { return &gpu.self().hooks }
 
 // UsesBLAS reports whether gpu multiplies matrices with cuBLAS.
 func UsesBLAS(gpu GPU) bool { return gpu.self().usesBLAS }

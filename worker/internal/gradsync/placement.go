@@ -42,7 +42,7 @@ func NewPlacement(gpu *device.GPU, state State) (*Placement, error) {
 	if err := p.allocate(); err != nil {
 		return nil, errors.Join(err, p.Close())
 	}
-	gpuhandle.SetRefresh(gpu, p.refresh)
+	gpuhandle.HooksOf(gpu).Refresh = p.refresh
 	return p, nil
 }
 

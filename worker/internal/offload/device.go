@@ -20,10 +20,7 @@ import (
 )
 
 // A Device is a program.Device. Its steps are also program.Phased, program.Watched and program.Timed.
-type Device struct {
-	GPU    gpuhandle.GPU
-	Shards *Shards
-}
+type Device struct{ GPU gpuhandle.GPU }
 
 // Check returns a program.UnsupportedError if a Device can't run o, which may be nil.
 func Check(o op.Op) error {
@@ -71,7 +68,7 @@ func (d Device) LoadSlots(s program.Slots, outputs [][]program.Value) ([][]progr
 		staging, kept = max(staging, stagingSize(p)), kept+s.Counts[i]*p.Kept
 	}
 	m, bytes := &memory{gpu: d.GPU}, 4*staging+s.Bytes()
-	if err := d.Shards.makeRoom(bytes); err != nil {
+	if err := gpuhandle.HooksOf(d.GPU).MakeRoom(bytes); err != nil {
 		return nil, err
 	}
 	if err := m.allocate(bytes); err != nil {

@@ -23,6 +23,7 @@ type Shards struct {
 // now or later, Shards calls offloaded, and the placement holds nothing from then on.
 func (s *Shards) Place(gpu *device.GPU, state gradsync.State, largestGradient int, offloaded func()) (*gradsync.Placement, error) {
 	*s = Shards{Updater: Updater{gpu: gpu, gradient: make([]float32, max(largestGradient, 1))}, offloaded: offloaded}
+	gpuhandle.HooksOf(gpu).MakeRoom = s.makeRoom
 	state.Scratch = [][]float32{s.gradient}
 	bytes := 4 * len(s.gradient)
 	for _, t := range slices.Concat(state.Weights, state.Moments, state.Frozen) {

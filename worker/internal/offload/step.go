@@ -62,7 +62,7 @@ func (s *step) RunPhase(phase int, d op.Draw, ready func(hook int)) error {
 
 // run runs the instructions in [from, to), and waits for the GPU.
 func (s *step) run(from, to int, d op.Draw, ready func(hook int)) error {
-	if err := gpuhandle.Refresh(s.gpu); err != nil {
+	if err := gpuhandle.HooksOf(s.gpu).Refresh(); err != nil {
 		return err
 	}
 	return gpuhandle.Do(s.gpu, func() error {

@@ -291,10 +291,10 @@ func TestSparseGradientsAllocateNothing(t *testing.T) {
 	}
 }
 
-// A sharded optimizer runs on the host, so a GPU would need a copy of the whole table in each step.
-func TestSparseTableWithShardOptimizerStaysOnCPU(t *testing.T) {
+// A sharded optimizer that needs norms runs on the host, so a GPU would need a copy of the whole table in each step.
+func TestSparseTableWithShardedNormsStaysOnCPU(t *testing.T) {
 	for _, sharded := range []bool{false, true} {
-		st := &State{Model: onlySparse{}, Optimizer: struct{ DeviceOptimizer }{}, ShardOptimizer: sharded}
+		st := &State{Model: onlySparse{}, Optimizer: normBasedOnDevice{}, ShardOptimizer: sharded}
 		if got := st.needsCPU(); got != sharded {
 			t.Errorf("with ShardOptimizer %v, needsCPU is %v", sharded, got)
 		}
@@ -304,3 +304,7 @@ func TestSparseTableWithShardOptimizerStaysOnCPU(t *testing.T) {
 type onlySparse struct{ Model }
 
 func (onlySparse) SparseParams() []int { return []int{0} }
+
+type normBasedOnDevice struct{ DeviceOptimizer }
+
+func (normBasedOnDevice) NeedsWholeTensors() {}

@@ -13,6 +13,7 @@ import (
 	"github.com/ebitengine/purego"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/kernels/cuda"
 	"github.com/gorun-ml/gorun/kernels/cuda/cudatest"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/nn"
@@ -53,6 +54,8 @@ func fakeFunction[F any](t *testing.T, name string) (f F) {
 	if !fake {
 		t.Skip("needs the fake driver")
 	}
+	_, err := cuda.Devices(library) // initializes the driver, which resets its settings
+	must(t, err)
 	handle, err := purego.Dlopen(library, purego.RTLD_NOW)
 	must(t, err)
 	purego.RegisterLibFunc(&f, handle, name)

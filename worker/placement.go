@@ -76,6 +76,19 @@ func (s *Session) placeShards(state gradsync.State) (err error) {
 	return err
 }
 
+func (s *Session) noteWeightCopies() {
+	s.Log("note: the program changes its weights between steps, so each step copies them from the GPU and back")
+}
+
+// checkWeightAccess returns an error if the program's use of the weights since the last step has failed.
+func (st *State) checkWeightAccess() error {
+	err := st.placement.AccessErr()
+	if errors.Is(err, gradsync.ErrStaleWrite) {
+		return BadInput(err)
+	}
+	return err
+}
+
 // returnFromGPU gives the state back to the host at the end of a session. Shards also lose their GPU memory, because
 // recovery redistributes them.
 func (st *State) returnFromGPU() error {

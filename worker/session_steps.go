@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -88,7 +89,7 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 // Fit trains all remaining steps on the sampler's Data.
 func (s *Session) Fit(p Sampler) error {
 	for step := range s.Steps(p) {
-		if _, err := s.Train(step); err != nil {
+		if _, err := s.trainStep(step, nil); err != nil {
 			return err
 		}
 	}
@@ -164,6 +165,7 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 	if err := s.placeState(); err != nil {
 		return err
 	}
+	s.st.placement.BeginLoop(s.noteWeightCopies)
 	if err := s.saving.begin(); err != nil {
 		return err
 	}
@@ -205,7 +207,7 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 // returnToHost copies the trained state back to host memory after a loop over Steps.
 func (s *Session) returnToHost() {
 	s.limitProcs(false)
-	if err := s.st.placement.MoveToHost(); err != nil {
+	if err := cmp.Or(s.st.placement.MoveToHost(), s.st.checkWeightAccess()); err != nil {
 		s.fail(err)
 	}
 }

@@ -21,6 +21,17 @@ import (
 // generation. With gorun's --on-nan skip, a non-finite step is counted but changes nothing, and the loss may be
 // NaN.
 func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
+	if loss, err = s.trainStep(step, read); err != nil {
+		return 0, err
+	}
+	if err := s.st.placement.OpenToProgram(); err != nil {
+		return 0, s.fail(err)
+	}
+	return loss, nil
+}
+
+// trainStep is Train for a caller that doesn't use the weights between steps.
+func (s *Session) trainStep(step Step, read []Row) (loss float64, err error) {
 	if s.err != nil {
 		return 0, s.err
 	}
@@ -44,7 +55,7 @@ func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
 		row = s.stepper.feed.Guarded(row)
 	}
 	if err == nil {
-		err = s.st.placement.MoveToDevice()
+		err = cmp.Or(s.st.placement.MoveToDevice(), s.st.checkWeightAccess())
 	}
 	if err != nil {
 		return 0, s.fail(err)

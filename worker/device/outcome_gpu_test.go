@@ -112,12 +112,13 @@ func (r *result) optimizerDevice() string {
 
 func train(ctx context.Context, st *worker.State) (r result, err error) {
 	err = worker.Run(ctx, st, func(ctx context.Context, s *worker.Session) error {
+		params := st.Model.Params()
 		for step := range s.Steps(worker.Sampler{Samples: 4, Batch: 2, Epochs: 1}) {
-			before := hostState(st)
+			before := hostState(st, params)
 			if _, err := s.Train(step, readSample); err != nil {
 				return err
 			}
-			r.staleOnHost = r.staleOnHost || slices.Equal(hostState(st), before)
+			r.staleOnHost = r.staleOnHost || slices.Equal(hostState(st, params), before)
 		}
 		if err := r.evaluate(ctx, s); err != nil || s.Rank() != 0 {
 			return err

@@ -40,12 +40,13 @@ func (o watchedSGD) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	return state, err
 }
 
-// hostState returns a copy of host memory that changes if the optimizer runs on the CPU.
-func hostState(st *worker.State) []float32 {
+// hostState returns a copy of host memory that changes in every step if the optimizer runs on the CPU. The params must
+// be from before the loop, in which Model.Params would download them.
+func hostState(st *worker.State, params []worker.Tensor) []float32 {
 	if o, ok := st.Optimizer.(watchedSGD); ok {
 		return flatten(*o.momenta)
 	}
-	return flatten(st.Model.Params())
+	return flatten(params)
 }
 
 // fakeFunction returns a function that only the fake driver has, or skips the test.
@@ -85,9 +86,9 @@ func TestShardsLeaveAFullGPU(t *testing.T) {
 			err = worker.Run(ctx, st, func(ctx context.Context, s *worker.Session) error {
 				reach(0)
 				for step := range s.Steps(worker.Sampler{Samples: 4, Batch: 2, Epochs: 1}) {
-					before := hostState(st)
+					before := hostState(st, nil)
 					_, _ = s.Train(step, readSample) // s.Err has the errors
-					if onGPU := slices.Equal(hostState(st), before); onGPU != (step.Number < fullAfter) {
+					if onGPU := slices.Equal(hostState(st, nil), before); onGPU != (step.Number < fullAfter) {
 						t.Errorf("full after %d steps: step %d updated on the GPU: %v", fullAfter, step.Number+1, onGPU)
 					}
 					reach(step.Number + 1)

@@ -70,6 +70,7 @@ func (m *Model) load(path string, part Part) error {
 		return fmt.Errorf("%s; use model.Part to rename, transpose or skip layers", strings.Join(found, "; "))
 	}
 	m.changed = true
+	m.borrowFromGPU()
 	for _, t := range wanted {
 		m.set(t.Name, given[t.Name].Data)
 	}

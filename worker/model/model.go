@@ -23,6 +23,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gorun-ml/gorun/internal/compute/gpuhandle"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/gemm"
 	"github.com/gorun-ml/gorun/worker"
@@ -158,10 +159,19 @@ func New(s Source) (*Model, error) {
 	return m, nil
 }
 
-// Params returns the trainable parameters, in the order in which they were declared.
+// Params returns the trainable parameters, in the order in which they were declared. During training on a GPU, it
+// downloads them, and the caller may read and change them until the next step.
 func (m *Model) Params() []worker.Tensor {
 	m.fill()
+	m.borrowFromGPU()
 	return copied(m.params)
+}
+
+// borrowFromGPU makes the parameters' host memory current and writable, if a GPU is training them.
+func (m *Model) borrowFromGPU() {
+	if gpu, ok := m.device.(gpuhandle.GPU); ok {
+		gpuhandle.HooksOf(gpu).Lend()
+	}
 }
 
 func copied(tensors []worker.Tensor) []worker.Tensor {

@@ -22,7 +22,8 @@ type Resolver func([]float32) (cuda.Pointer, bool)
 
 // New returns the handle of a GPU that runs its kernels on compute.
 func New(device *cuda.Device, usesBLAS bool, compute *cuda.Stream, address Resolver) Handle {
-	return Handle{device, usesBLAS, compute, address, Hooks{func() error { return nil }, func(int) error { return nil }}}
+	hooks := Hooks{Refresh: func() error { return nil }, MakeRoom: func(int) error { return nil }, Lend: func() {}}
+	return Handle{device, usesBLAS, compute, address, hooks}
 }
 
 // A GPU embeds a Handle.
@@ -40,6 +41,7 @@ func Open(gpu GPU) (*cuda.Stream, Resolver) {
 type Hooks struct {
 	Refresh  func() error          // before a run: uploads the mirrors that are stale
 	MakeRoom func(bytes int) error // before an allocation: may release mirrors
+	Lend     func()                // before the user's code gets the weights: makes their host memory current and writable
 }
 
 // HooksOf returns the hooks of gpu, to call or to replace.

@@ -1,6 +1,7 @@
 package gradsync
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -24,6 +25,7 @@ type State struct {
 //	host    ──MoveToDevice──►  device   steps are computed there
 //	        ◄──MoveToHost────           the host reads and writes: between loops over Steps, and to repair
 //	        ◄───Download─────           the host only reads: to save
+//	        ◄─────lend───────           the program reads and writes the weights (placement_access.go)
 //
 // While the host's copy is authoritative, each program that runs on the GPU first uploads the weights. A nil Placement
 // means that they are always in host memory.
@@ -32,6 +34,7 @@ type Placement struct {
 	state         State
 	held          [][]byte
 	onDevice      bool
+	access        hostAccess
 	readOnly      bool  // both copies of the weights are current
 	peerAccessErr error // why peer access between the GPUs is unavailable, or nil
 }
@@ -42,7 +45,8 @@ func NewPlacement(gpu *device.GPU, state State) (*Placement, error) {
 	if err := p.allocate(); err != nil {
 		return nil, errors.Join(err, p.Close())
 	}
-	gpuhandle.HooksOf(gpu).Refresh = p.refresh
+	hooks := gpuhandle.HooksOf(gpu)
+	hooks.Refresh, hooks.Lend = p.refresh, p.lend
 	return p, nil
 }
 
@@ -78,18 +82,24 @@ func (p *Placement) transfer(one func([]float32) error, tensors []tensor.Tensor)
 // GPU returns the device that has the copies.
 func (p *Placement) GPU() *device.GPU { return p.gpu }
 
-// resident reports whether the GPU's copy is authoritative. Otherwise the methods below that copy tensors for one side
-// to read do nothing.
-func (p *Placement) resident() bool { return p != nil && p.onDevice }
+// resident reports whether the GPU's copy of the weights is authoritative. Otherwise the methods below that copy
+// tensors for one side to read do nothing.
+func (p *Placement) resident() bool { return p != nil && p.onDevice && !p.access.lent }
 
 // MoveToDevice uploads the parameters and optimizer state if necessary, and makes the GPU's copy the authoritative
 // one.
 func (p *Placement) MoveToDevice() error {
-	if p == nil || p.onDevice {
+	if p == nil {
 		return nil
 	}
-	err := p.transfer(p.gpu.Upload, slices.Concat(p.state.Weights, p.state.Moments))
-	p.onDevice = err == nil
+	p.closeToProgram()
+	err := p.refresh()
+	if err == nil && !p.onDevice {
+		err = p.transfer(p.gpu.Upload, p.state.Moments)
+	}
+	if err == nil {
+		p.onDevice, p.access.lent = true, false
+	}
 	return err
 }
 
@@ -98,14 +108,18 @@ func (p *Placement) MoveToDevice() error {
 func (p *Placement) MoveToHost() error {
 	err := p.Download()
 	if p != nil && err == nil {
-		p.onDevice = false
+		p.onDevice, p.access.open = false, false
 	}
 	return err
 }
 
 // refresh uploads the weights if the host may have changed them.
 func (p *Placement) refresh() error {
-	if p.onDevice || p.readOnly {
+	if p.readOnly {
+		return nil
+	}
+	p.detectWrites()
+	if p.resident() {
 		return nil
 	}
 	return p.transfer(p.gpu.Upload, p.state.Weights)
@@ -124,21 +138,23 @@ func (p *Placement) BeginReadOnly() (end func(), err error) {
 
 // Download makes the host's copy of the parameters and optimizer state current.
 func (p *Placement) Download() error {
-	if !p.resident() {
+	if p == nil || !p.onDevice {
 		return nil
 	}
-	return p.DownloadTensors(slices.Concat(p.state.Weights, p.state.Moments))
+	return cmp.Or(p.DownloadWeights(), p.transfer(p.gpu.Download, p.state.Moments))
 }
 
 // DownloadWeights makes the host's copy of the parameters current.
 func (p *Placement) DownloadWeights() error {
-	if !p.resident() {
+	p.detectWrites()
+	if !p.resident() || p.watching() && p.access.probing() { // a probe has downloaded them
 		return nil
 	}
+	defer p.recordChecksum()
 	return p.DownloadTensors(p.state.Weights)
 }
 
-// DownloadTensors makes the host's copy of some tensors current.
+// DownloadTensors makes the host's copy of some tensors current. Like DownloadRange, it is for use within a step.
 func (p *Placement) DownloadTensors(tensors []tensor.Tensor) error {
 	if !p.resident() {
 		return nil
@@ -180,6 +196,6 @@ func (p *Placement) Close() error {
 	for _, x := range p.held {
 		errs = append(errs, p.gpu.Release(x))
 	}
-	p.state, p.held = State{}, nil
+	p.state, p.held, p.access.open = State{}, nil, false
 	return errors.Join(errs...)
 }

@@ -20,7 +20,7 @@ import (
 )
 
 // A Device is a program.Device. Its steps are also program.Phased, program.Watched and program.Timed.
-type Device struct{ GPU gpuhandle.GPU }
+type Device struct{ gpuhandle.GPU }
 
 // Check returns a program.UnsupportedError if a Device can't run o, which may be nil.
 func Check(o op.Op) error {

@@ -156,6 +156,10 @@ func TestNext(t *testing.T) {
 			"0.2 1.2", "all 2 ranks were lost; restarted with 2 ranks on 1 host",
 		},
 		{
+			"a single rank restarts", generation(7, a), join(all(Dead, 1, a), registered(member(0, 2))), 2, fixed(1),
+			"0.2", "the only rank was lost; restarted with 1 rank on 1 host",
+		},
+		{
 			"a held slot can't be taken", four, registered(a, b, c, d, c2), 100, elastic(2, 8), "", "",
 		},
 		{

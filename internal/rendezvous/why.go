@@ -15,6 +15,8 @@ func (c *change) why() string {
 	switch lost := len(c.died) + len(c.left) + len(c.released); {
 	case len(c.stay) == 0 && c.from.ID == 0:
 		return worldText(c.join)
+	case len(c.stay) == 0 && lost == 1:
+		return "the only rank was lost; restarted with " + worldText(c.join)
 	case len(c.stay) == 0:
 		return fmt.Sprintf("all %d ranks were lost; restarted with %s", lost, worldText(c.join))
 	case lost == 0 && len(c.join) == 0:

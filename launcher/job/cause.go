@@ -40,11 +40,11 @@ func (c Cause) String() string {
 	case c.Rank >= 0:
 		fmt.Fprintf(&b, "rank %d (host %s) ", c.Rank, c.Host)
 	}
-	switch {
+	switch repeated := strings.TrimPrefix(c.Detail, "failed: "); {
 	case c.Times > 0 && c.Step > 0:
-		fmt.Fprintf(&b, "failed %d times at step %d: %s", c.Times, c.Step, c.Detail)
+		fmt.Fprintf(&b, "failed %d times at step %d: %s", c.Times, c.Step, repeated)
 	case c.Times > 0:
-		fmt.Fprintf(&b, "failed %d times before its first step: %s", c.Times, c.Detail)
+		fmt.Fprintf(&b, "failed %d times before its first step: %s", c.Times, repeated)
 	case c.Step <= 0 || namesStep.MatchString(c.Detail):
 		b.WriteString(c.Detail)
 	case advises.MatchString(c.Detail):

@@ -166,3 +166,10 @@ func TestOutOfMemoryWithAdviceEndsTheJobAtOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestRepeatedErrorSaysFailedOnce(t *testing.T) {
+	got := Cause{Host: "h", Times: 3, Step: 7, Detail: "failed: GPU lost"}.String()
+	if want := "rank 0 (host h) failed 3 times at step 7: GPU lost"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

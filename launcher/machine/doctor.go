@@ -112,7 +112,7 @@ func Examine(ctx context.Context, environ []string) Health {
 		Now: float64(time.Now().UnixMicro()) / 1e6,
 	}
 	h.Host, _ = os.Hostname() // empty on error
-	h.GPUNotes = gpuNotes()
+	h.GPUNotes = gpuNotes(environ)
 	h.limits()
 	h.MostRanks = maxRanks(Here())
 	h.network()

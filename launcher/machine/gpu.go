@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"strings"
 
 	"github.com/gorun-ml/gorun/kernels/cuda"
 )
@@ -12,11 +13,23 @@ import (
 const driverLibrary = "libcuda.so.1"
 
 // HasDriver reports whether a program started with the environment environ would find NVIDIA's driver.
-func HasDriver(environ []string) bool { return hasLibrary(environ, driverLibrary) }
+func HasDriver(environ []string) bool {
+	return driverPath(environ) != "" || hasLibrary(environ, driverLibrary)
+}
+
+// driverPath returns the driver library that environ selects, or "" for the system's.
+func driverPath(environ []string) (path string) {
+	for _, kv := range environ {
+		if value, ok := strings.CutPrefix(kv, "GORUN_CUDA_DRIVER="); ok {
+			path = value
+		}
+	}
+	return path
+}
 
 // describeDevice describes the device that ranks use with --device auto, and why.
 func describeDevice(environ []string) string {
-	gpus, err := cuda.Devices("")
+	gpus, err := cuda.Devices(driverPath(environ))
 	switch {
 	case err == nil && len(gpus) == 1:
 		return gpus[0].String() + ", with --device auto"
@@ -32,8 +45,8 @@ func describeDevice(environ []string) string {
 }
 
 // gpuNotes returns possible obstacles to using a GPU, or to reducing gradients directly between GPUs.
-func gpuNotes() (notes []string) {
-	gpus, _ := cuda.Devices("") // describeDevice reports the error
+func gpuNotes(environ []string) (notes []string) {
+	gpus, _ := cuda.Devices(driverPath(environ)) // describeDevice reports the error
 	for _, gpu := range gpus {
 		if why := gpu.Restriction(); why != "" {
 			notes = append(notes, why)

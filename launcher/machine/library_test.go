@@ -12,6 +12,9 @@ func TestDriverInLibraryPath(t *testing.T) {
 	if HasDriver(nil) {
 		t.Skip("this machine has a driver")
 	}
+	if !HasDriver([]string{"GORUN_CUDA_DRIVER=/opt/libcuda.so"}) {
+		t.Error("GORUN_CUDA_DRIVER is ignored")
+	}
 	if HasDriver(environ) {
 		t.Error("a driver was found in an empty folder")
 	}

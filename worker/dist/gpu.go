@@ -29,7 +29,7 @@ func (j *Job) openGPU() *device.GPU {
 		g.device, err = g.access.Open(j.join)
 		j.checkGPU(err)
 		if g.device != nil {
-			j.state.resident.Use(g.device)
+			j.state.resident.Use(g.device, j.checkOpenJobGPU)
 		}
 		g.opened = true
 	}
@@ -65,6 +65,14 @@ func (j *Job) fallBackToCPU(reason string) {
 func (j *Job) checkGPU(err error) {
 	if err != nil {
 		j.link.fail(err)
+	}
+}
+
+// checkOpenJobGPU is like checkGPU, but does nothing after Close. If a program exited with the error of RunAll itself,
+// the job would neither give advice nor know whether a restart can help.
+func (j *Job) checkOpenJobGPU(err error) {
+	if !j.closed {
+		j.checkGPU(err)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 func TestMachineOnGPU(t *testing.T) {
-	library, _ := cudatest.Library(t, os.Getenv)
+	library, fake := cudatest.Library(t, os.Getenv)
 	t.Setenv("GORUN_CUDA_DRIVER", library)
 	t.Setenv("TMPDIR", t.TempDir()) // for GPUs that other tests don't share
 	run := buildRunner(t)
@@ -30,4 +30,10 @@ func TestMachineOnGPU(t *testing.T) {
 	run("two graphs", "-np 2 --require-gpu", 64, "computes its gradients on the CPU")
 	run("other graph", "-np 2 --device auto", 0, "CPU fallback: this program computes its gradients on the CPU")
 	run("compiled", "-np 1 --device cuda:99", 64, "there is no GPU 99")
+	if fake {
+		for _, size := range []string{"50000000", "120000000"} { // too little to load the graph, and to run it
+			t.Setenv("FAKE_CUDA", "memory="+size)
+			run("large graph", "-np 1 --require-gpu", 1, "use a smaller batch")
+		}
+	}
 }

@@ -32,6 +32,9 @@ func TestMain(m *testing.M) {
 		trainCompiled(job, fault == "compiled, kill")
 		return
 	}
+	if fault == "large graph" {
+		runLargeGraph(job)
+	}
 	if fault == "other graph" {
 		newRegression(G.Float32, batch, 1, nil).compile(job)
 	}
@@ -69,6 +72,15 @@ func trainCompiled(job *Job, kill bool) {
 	}, nil)
 	if job.Rank() == 0 {
 		fmt.Println("weights", weights)
+	}
+}
+
+// runLargeGraph runs a graph with an input and a result of 64 MiB each, and exits on an error, as programs do with log.Fatal.
+func runLargeGraph(job *Job) {
+	g := G.NewGraph()
+	G.Must(G.Tanh(G.NewMatrix(g, G.Float32, G.WithShape(4096, 4096), G.WithName("x"), G.WithInit(G.Zeroes()))))
+	if job.Machine(g).RunAll() != nil {
+		os.Exit(3)
 	}
 }
 

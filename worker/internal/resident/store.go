@@ -34,6 +34,7 @@ type Store struct {
 	device  *cuda.Device
 	stream  *cuda.Stream
 	address gpuhandle.Resolver
+	fatal   func(error)
 
 	weights  map[span]*weights
 	byName   map[string]*weights
@@ -58,11 +59,12 @@ func spanOf(x []byte) span {
 	return span{&x[0], len(x)}
 }
 
-// Use gives the store its GPU, which nothing else may use from then on.
-func (s *Store) Use(gpu *device.GPU) {
+// Use gives the store its GPU, which nothing else may use from then on. A graph that runs out of GPU memory or
+// loses the GPU passes its error to fatal before it returns it.
+func (s *Store) Use(gpu *device.GPU, fatal func(error)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.gpu = gpu
+	s.gpu, s.fatal = gpu, fatal
 	s.stream, s.address = gpuhandle.Open(gpu)
 	s.device, _, _ = s.stream.Handles()
 	s.weights, s.byName, s.moments, s.saved = map[span]*weights{}, map[string]*weights{}, map[span]*moment{}, map[span]*moment{}
@@ -130,22 +132,34 @@ func (s *Store) release(spareKept bool) error {
 // Load implements program.Device.
 func (s *Store) Load(p *program.Program) (program.Step, error) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	step, err := s.gpu.Load(p)
+	s.mu.Unlock()
 	if err != nil {
-		return nil, err
+		return nil, s.reportIfFatal(err)
 	}
-	return lockedStep{step, &s.mu}, nil
+	return lockedStep{step, s}, nil
+}
+
+// reportIfFatal returns err. The caller must not hold the lock.
+func (s *Store) reportIfFatal(err error) error {
+	if errors.Is(err, cuda.ErrMemory) || device.Gone(err) {
+		s.fatal(err)
+	}
+	return err
 }
 
 // lockedStep is a step that has the GPU to itself while it runs, so its hooks must not wait for a user of the store.
 type lockedStep struct {
 	program.Step
-	mu *sync.Mutex
+	store *Store
 }
 
 func (s lockedStep) Run(d op.Draw, ready func(hook int)) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	return s.store.reportIfFatal(s.runLocked(d, ready))
+}
+
+func (s lockedStep) runLocked(d op.Draw, ready func(hook int)) error {
+	s.store.mu.Lock()
+	defer s.store.mu.Unlock()
 	return s.Step.Run(d, ready)
 }

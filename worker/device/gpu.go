@@ -27,6 +27,7 @@ type GPU struct {
 	rows    rows
 	mirrors mirrors
 	peers   peers
+	steps   []*step // that are loaded
 	factor  float32 // scale applied to gradients before they are compressed
 	version int     // incremented whenever the set of mirrors changes
 	failed  error   // the first error that has not been returned to a caller yet

@@ -3,7 +3,6 @@ package device
 import (
 	"unsafe"
 
-	"github.com/gorun-ml/gorun/internal/compute/gpuhandle"
 	"github.com/gorun-ml/gorun/kernels/cuda"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/program"
@@ -110,7 +109,7 @@ func (s *step) arrange() error {
 	for _, v := range s.program.Wanted {
 		l.wanted = append(l.wanted, l.results.add(s.program.Tensors[v].Shape.Size()))
 	}
-	if err := gpuhandle.HooksOf(s.gpu).MakeRoom(4 * (l.inputs.size + l.gradients.size + l.results.size)); err != nil {
+	if err := s.makeRoom(4 * (l.inputs.size + l.gradients.size + l.results.size)); err != nil {
 		return err
 	}
 	if s.version != s.gpu.version { // arrays have lost their mirrors

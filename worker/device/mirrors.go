@@ -86,6 +86,9 @@ func (g *GPU) hold(x []byte, share bool, packed kernels.Vector) error {
 		return err
 	}
 	defer leave()
+	if err := g.reclaimInputs(len(x)+len(packed.Bytes), nil); err != nil {
+		return g.wrap(err)
+	}
 	w := mirror{host: uintptr(unsafe.Pointer(&x[0])), bytes: len(x), shared: share, wire: wire{host: packed}}
 	if w.at, err = g.device.Alloc(len(x)); err == nil && packed.Type != 0 {
 		w.wire.at, err = g.device.Alloc(len(packed.Bytes))

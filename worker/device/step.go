@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/compute/gpuhandle"
@@ -28,7 +29,7 @@ type step struct {
 	bound     [][]float32 // arrays bound to External tensors, indexed by root
 	hook      []bool      // whether each root is a hook
 	layout    *layout     // nil before the first run
-	stale     bool        // Bind was called since the layout was built
+	stale     bool        // the layout must be rebuilt, as after Bind
 	version   int         // GPU.version when the layout was built
 	train     bool        // the mode that the segments were captured in
 	runs      int         // number of runs with this layout and mode
@@ -62,7 +63,8 @@ func (g *GPU) Load(p *program.Program) (_ program.Step, err error) {
 	for _, h := range p.Hooks {
 		s.hook[p.Tensors[h.Value].Root] = true
 	}
-	if err := gpuhandle.HooksOf(g).MakeRoom(p.Bytes()); err != nil {
+	g.steps = append(g.steps, s)
+	if err := s.makeRoom(p.Bytes()); err != nil {
 		return nil, err
 	}
 	if s.arena, err = g.device.Alloc(p.Bytes()); err != nil {
@@ -287,6 +289,7 @@ func (s *step) Close() error {
 }
 
 func (s *step) close() error {
+	s.gpu.steps = slices.DeleteFunc(s.gpu.steps, func(other *step) bool { return other == s })
 	d := s.gpu.device
 	errs := []error{s.constants.free(d), d.Free(s.arena)}
 	if s.layout != nil {

@@ -55,21 +55,22 @@ func (p *process) checkCompiledDevice(st *State) error {
 	if !p.compiledForCPU(st) {
 		return nil
 	}
-	st.noticed = st.noticed || !st.needsCPU() // the reason is the model's notice
-	return p.fallBackToCPU(st.fallbackReason())
+	reason := p.whyCPU
+	if m, ok := st.Model.(Noticer); ok && reason == "" {
+		reason, st.noticed = m.Notice(), true
+	}
+	return p.fallBackToCPU(cmp.Or(reason, fmt.Sprintf("%T has compiled its step for the CPU", st.Model)))
 }
 
-// fallbackReason explains why the model was compiled for the CPU although a GPU is open.
-func (st *State) fallbackReason() string {
-	switch {
-	case st.needsCPU() && st.sharded():
-		return fmt.Sprintf("the whole step runs on the CPU, because %T cannot update embedding rows on the GPU with %s", st.Optimizer, st.distribution())
-	case st.needsCPU():
-		return fmt.Sprintf("the whole step runs on the CPU, because %T cannot update embedding rows on the GPU", st.Optimizer)
+// sparseFallbackReason returns why a model with sparse embedding tables must stay on the CPU, or "". The tables are too
+// large to copy in each step, so they need an optimizer that runs on the GPU.
+func (st *State) sparseFallbackReason() string {
+	if st.updatesOnGPU() || len(sparseParams(st.Model)) == 0 {
+		return ""
 	}
-	var notice string
-	if m, ok := st.Model.(Noticer); ok {
-		notice = m.Notice()
+	reason := fmt.Sprintf("the whole step runs on the CPU, because %T cannot update embedding rows on the GPU", st.Optimizer)
+	if st.sharded() {
+		reason += " with " + st.distribution()
 	}
-	return cmp.Or(notice, fmt.Sprintf("%T has compiled its step for the CPU", st.Model))
+	return reason
 }

@@ -67,7 +67,7 @@ func (p *process) claimDevice(st *State) (err error) {
 		return p.handleOpenError(err)
 	}
 	p.gpu.Round(st.rounding())
-	if st.needsCPU() {
+	if p.whyCPU = st.sparseFallbackReason(); p.whyCPU != "" { // decided before a pipeline stage drops the tables
 		return nil
 	}
 	return st.Model.(DeviceModel).ComputeOn(p.modelDevice(st))
@@ -84,27 +84,23 @@ func (p *process) hasGPU() bool {
 
 // mayUseCPU reports whether opening a GPU has failed in a way that --device auto tolerates.
 func (p *process) mayUseCPU(err error) bool {
-	return errors.Is(err, device.ErrNone) && p.device.Kind != control.DeviceCUDA
+	return err != nil && p.device.Kind != control.DeviceCUDA && !(p.device.NoFallback && device.Gone(err))
 }
 
 // handleOpenError decides what follows if no GPU could be opened. It returns nil if the rank may use the CPU.
 func (p *process) handleOpenError(err error) error {
-	required := p.device.Kind == control.DeviceCUDA
+	if errors.Is(err, cuda.ErrMemory) {
+		err = fmt.Errorf("%w: %s", err, findGPUUsers)
+	}
 	switch {
-	case err != nil && required && !device.Gone(err):
-		return BadInput(fmt.Errorf("--device cuda: %w", adviseOnGPUMemory(err)))
 	case p.mayUseCPU(err):
 		return p.fallBackToCPU(fmt.Sprintf("a rank on %s trains on the CPU: %v", p.self.Host, err))
-	}
-	return adviseOnGPUMemory(err)
-}
-
-// adviseOnGPUMemory adds the remedies to err if a GPU has run out of memory.
-func adviseOnGPUMemory(err error) error {
-	if !errors.Is(err, cuda.ErrMemory) {
+	case err == nil, device.Gone(err): // a replacement may find the GPU working
 		return err
+	case p.device.NoFallback:
+		return BadInput(fmt.Errorf("--require-gpu: %w", err))
 	}
-	return fmt.Errorf("%w: use a smaller batch or gradient accumulation, or check with nvidia-smi what else is using the GPU", err)
+	return BadInput(fmt.Errorf("--device cuda: %w", err))
 }
 
 // gpuAccess returns the GPU interface for a loop that has no Model.
@@ -122,12 +118,6 @@ func (p *process) gpuAccess() rankgpu.Access {
 		return gpu, p.handleOpenError(err)
 	}
 	return rankgpu.Access{Required: required, Open: open, FallBack: p.fallBackToCPU}
-}
-
-// needsCPU reports whether the model must stay on the CPU. This is the case if the model has sparse embedding
-// tables and the optimizer runs only on the CPU. The tables are too large to copy in each step.
-func (st *State) needsCPU() bool {
-	return !st.updatesOnGPU() && len(sparseParams(st.Model)) > 0
 }
 
 // rounding returns the precision of matrix multiplication inputs on a GPU.
@@ -158,9 +148,10 @@ func (p *process) closeDevice(st *State) error {
 	return err
 }
 
-// Device returns the device that the model runs on: "cpu", or the GPU's index and name.
+// Device returns the device that the model runs on: "cpu", or the GPU's index and name. An operator without a GPU
+// kernel changes the result to "cpu" only when Steps or Evaluate has compiled the model.
 func (s *Session) Device() string {
-	if s.p.gpu == nil || s.p.compiledForCPU(s.st) {
+	if s.p.gpu == nil || s.p.whyCPU != "" || s.p.compiledForCPU(s.st) && s.st.Model.Rows() > 0 {
 		return control.DeviceCPU
 	}
 	return s.p.gpu.String()
@@ -168,11 +159,14 @@ func (s *Session) Device() string {
 
 // describeGPU logs the GPU that the model runs on, and what keeps it from its full speed.
 func (s *Session) describeGPU() {
+	blas, others := "without", ""
 	if gpuhandle.UsesBLAS(s.p.gpu) {
-		s.Log("note: training on %v, with cuBLAS", s.p.gpu)
-	} else {
-		s.Log("note: training on %v, without cuBLAS", s.p.gpu)
+		blas = "with"
 	}
+	if s.size > 1 {
+		others = " (rank 0; each rank selects its GPU)"
+	}
+	s.Log("note: training on %v, %s cuBLAS%s", s.p.gpu, blas, others)
 	if s.st.rounding() == cuda.Exact {
 		s.Log("note: the tensor cores are unused: set State.TF32 or State.BFloat16 to use them")
 	}

@@ -53,6 +53,7 @@ type process struct {
 
 	device     control.Device // the requested device
 	assignment rankgpu.Assignment
+	whyCPU     string      // why the model was not given the GPU, or ""
 	unclaimed  bool        // this process will claim a GPU when it gets a rank
 	gpu        *device.GPU // the model's GPU; nil on the CPU
 	fallbacks  sync.Map    // the reasons that fallBackToCPU has reported

@@ -82,7 +82,7 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 	if device.Gone(err) {
 		return err // the other errors are consequences
 	}
-	return errors.Join(adviseOnGPUMemory(err), closed)
+	return errors.Join(p.adviseOnGPUMemory(st, err), closed)
 }
 
 // live synchronizes the state with the other ranks, calls the program's training function, and then saves the final

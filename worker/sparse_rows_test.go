@@ -295,8 +295,8 @@ func TestSparseGradientsAllocateNothing(t *testing.T) {
 func TestSparseTableWithShardedNormsStaysOnCPU(t *testing.T) {
 	for _, sharded := range []bool{false, true} {
 		st := &State{Model: onlySparse{}, Optimizer: normBasedOnDevice{}, ShardOptimizer: sharded}
-		if got := st.needsCPU(); got != sharded {
-			t.Errorf("with ShardOptimizer %v, needsCPU is %v", sharded, got)
+		if got := st.sparseFallbackReason(); (got != "") != sharded {
+			t.Errorf("with ShardOptimizer %v, the reason is %q", sharded, got)
 		}
 	}
 }

@@ -75,12 +75,15 @@ func TestGPUProblemsAreInTheVerdict(t *testing.T) {
 		last          string // in the last line, and the reason for the fallback of a job that succeeds
 	}{
 		"no GPU":              {"export FAKE_CUDA=init=100", "--device auto", 0, ""},
-		"broken driver":       {"export FAKE_CUDA=init=803", "--device auto", 0, "CUDA error 803"},
+		"broken driver":       {"export FAKE_CUDA=init=803", "--device auto", 0, "reboot after a driver update"},
+		"faulty GPU":          {`export FAKE_CUDA="devices=1 faulty=1"`, "--device auto", 0, "trains on the CPU: GPU 0"},
+		"full GPU":            {"export FAKE_CUDA=memory=20000", "--device auto", 0, "nvidia-smi"},
+		"required, full GPU":  {"export FAKE_CUDA=memory=20000", "--require-gpu", 64, "--require-gpu: "},
 		"old driver on one":   {`[ "$RANK" = 1 ] && export FAKE_CUDA=driver=11000`, "--device auto", 0, "supports only CUDA 11.0"},
 		"required, no driver": {"export FAKE_CUDA=init=803", "--device auto --require-gpu", 64, "CUDA error 803"},
 		"no kernel":           {`set -- "$@" -cpu-only`, "", 0, "the whole step runs on the CPU"},
 		"required, no kernel": {`set -- "$@" -cpu-only`, "--require-gpu", 64, "--require-gpu: the whole step runs on the CPU"},
-		"out of memory":       {`set -- "$@" -hidden 20000; export FAKE_CUDA=memory=150000000`, "", 1, "use a smaller batch"},
+		"out of memory":       {`set -- "$@" -hidden 20000; export FAKE_CUDA=memory=150000000`, "", 1, "partition the model"},
 		"fits with Split":     {`set -- "$@" -hidden 20000 -split 2; export FAKE_CUDA="memory=150000000 dry=1"`, "--require-gpu", 0, ""},
 		"broken spare":        {`[ "$RANK" = 0 ] || [ "$RANK" = 1 ] || export FAKE_CUDA=init=803`, "--device auto --spares 1", 0, ""},
 	} {

@@ -156,7 +156,7 @@ func open(library string) (*driver, error) {
 	}
 	d.incomplete = load(library, names[firstOptional:], d.symbols[firstOptional:])
 	if err := d.call(initialize, 0); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
+		return nil, fmt.Errorf("%w: %w%s", ErrUnavailable, err, initAdvice(err))
 	}
 	var version int32
 	if err := d.call(driverGetVersion, uintptr(unsafe.Pointer(&version))); err != nil {

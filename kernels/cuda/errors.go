@@ -50,3 +50,20 @@ func (s *Status) Is(target error) bool {
 	}
 	return false
 }
+
+// initAdvice returns a clause with the remedy for an error of cuInit, or "".
+func initAdvice(err error) string {
+	status, ok := errors.AsType[*Status](err)
+	if !ok {
+		return ""
+	}
+	switch status.Code {
+	case 34:
+		return ": remove the CUDA toolkit's stubs directory from LD_LIBRARY_PATH"
+	case 802:
+		return ": check that nvidia-fabricmanager is running"
+	case 803, 804:
+		return ": libcuda doesn't match the kernel module; reboot after a driver update, or remove cuda/compat from the library path"
+	}
+	return ""
+}

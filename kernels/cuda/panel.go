@@ -85,7 +85,7 @@ func (b panelBuffer) plan(p Product) (panelPlan, bool) {
 
 // panel returns the part of the product that starts at index from of the split dimension: on the caller's matrices
 // (original), and with the misaligned ones replaced by their places in the buffer (staged). The last columns that
-// don't fill 16 bytes form a panel of their own, so that all other panels have aligned widths without padding.
+// don't fill 16 bytes form a separate panel, so that all other panels have aligned widths without padding.
 func (plan *panelPlan) panel(from int) (original, staged Product) {
 	p := plan.whole
 	extents := p.extents()

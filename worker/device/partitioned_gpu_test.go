@@ -14,6 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels/cuda/cudatest"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/nn"
+	"github.com/gorun-ml/gorun/worker/optimizer"
 )
 
 func split(st *worker.State)           { st.Split = 2 }
@@ -80,6 +81,14 @@ func TestPartitionedModelWithoutKernelFailsToRequireGPU(t *testing.T) {
 		if want := "--require-gpu: the whole step runs on the CPU"; err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", name, err, want)
 		}
+	}
+}
+
+func TestEveryStageSaysWhySparseTablesLeaveTheGPU(t *testing.T) {
+	newState := layers(sparse, nn.Linear{Out: 4}, nn.Linear{Out: 4}).with(stages).with(optimizedBy[optimizer.Muon])
+	_, err := trainTwoRanks(t, newState)
+	if err == nil || !strings.Contains(err.Error(), "cannot update embedding rows") || strings.Contains(err.Error(), "has compiled its step") {
+		t.Errorf("error %v, want only the embedding as the reason", err)
 	}
 }
 

@@ -112,14 +112,10 @@ func TestShardsLeaveAFullGPU(t *testing.T) {
 
 // With ShardOptimizer, the first pass allocates the gradients, after the shards have taken their memory.
 func TestShardsLeaveRoomOnGPUForGradients(t *testing.T) {
-	obey := fakeFunction[func(string) int32](t, "fakeObey")
-	t.Cleanup(func() { obey("") })
-	selectDevice(t, "cuda", "true")
-	wide := nn.Linear{Out: 1000}
-	newState := layers(embedding, wide, wide, wide, wide, wide).with(shardOptimizer).with(optimizedBy[optimizer.Adam])
+	resize, newState := dryGPU(t), wideAdam.with(shardOptimizer)
 	var outcomes []string
-	for megabytes := 72; megabytes < 116; megabytes += 5 {
-		obey(fmt.Sprint("dry=1 memory=", megabytes*1e6))
+	for megabytes := 62; megabytes < 116; megabytes += 5 {
+		resize(megabytes)
 		if r, err := train(t.Context(), newState(t)); err != nil {
 			outcomes = append(outcomes, "fails")
 		} else {

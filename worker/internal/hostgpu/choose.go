@@ -14,9 +14,14 @@ const (
 	Full
 )
 
+// openBytes bounds the scratch memory that a process allocates by opening a GPU.
+const openBytes = 40 << 20
+
 // LoadOf classifies a GPU by its free and total bytes.
 func LoadOf(free, total uint64) Load {
 	switch {
+	case total-free <= openBytes:
+		return Idle
 	case free < total/10:
 		return Full
 	case total-free > min(total/4, 2<<30):

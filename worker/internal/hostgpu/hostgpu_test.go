@@ -35,6 +35,9 @@ func TestLoadOf(t *testing.T) {
 			t.Errorf("%+v: load %d", c, got)
 		}
 	}
+	if got := LoadOf(1<<20, 33<<20); got != Idle {
+		t.Errorf("a GPU with only this process's scratch memory has load %d", got)
+	}
 }
 
 func TestClaimFailsIfTheChoiceIsOutOfDate(t *testing.T) {

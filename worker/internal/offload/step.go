@@ -71,7 +71,10 @@ func (s *step) run(from, to int, d op.Draw, ready func(hook int)) error {
 				return err
 			}
 		}
-		return s.stream.Synchronize()
+		if err := s.stream.Synchronize(); err != nil {
+			return fmt.Errorf("%v: %w", s.gpu, err)
+		}
+		return nil
 	})
 }
 

@@ -88,7 +88,9 @@ func (a *Assignment) listGPUs(request control.Device) (preferred int, err error)
 	if a.gpu != nil {
 		return a.status.Ordinal, nil
 	}
-	a.unusable = map[int]error{}
+	if a.unusable == nil {
+		a.unusable = map[int]error{}
+	}
 	if a.gpus, err = cuda.Devices(a.Driver); err != nil {
 		return 0, err
 	}
@@ -165,11 +167,11 @@ func (a *Assignment) ReportSharing(localRanks func() int) {
 		return
 	}
 	a.reported = true
+	ranks := hostgpu.Occupied(a.id(a.status.Ordinal)).Count() // an earlier rank may have left, or chosen again
 	switch earlier := a.status.Ranks; {
 	case earlier == 0 && a.status.Load != hostgpu.Idle:
 		a.Say(fmt.Sprintf("note: a rank on %s shares %v with another program%s", a.Host, a.gpu, a.avoided()))
-	case earlier == 1 || earlier >= localRanks(): // the second rank on a GPU reports for its job
-		ranks := max(hostgpu.Occupied(a.id(a.status.Ordinal)).Count(), earlier+1)
+	case ranks > 1 && (earlier == 1 || earlier >= localRanks()): // the second rank on a GPU reports for its job
 		a.Say(fmt.Sprintf("note: on %s, %d ranks share %v: they take turns computing, and each keeps its own copy of the model on it%s",
 			a.Host, ranks, a.gpu, a.avoided()))
 	}

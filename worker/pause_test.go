@@ -44,6 +44,42 @@ func TestMaxStepsStopsAndResumes(t *testing.T) {
 	}
 }
 
+func TestLastCheckpointHasTheChangesOfTheLoopBody(t *testing.T) {
+	data := newWaves(32, 5)
+	for _, published := range []bool{false, true} { // the periodic checkpoint, by the end of the body
+		train := func(saves control.Checkpointing, epochs, maxSteps int) (weights []float32) {
+			RunCluster(t, 3, saves, func(r *Rank) error {
+				r.P.guards.MaxSteps = maxSteps
+				m := newRegression(5, 8, 1)
+				return r.Run(&State{Model: m, Optimizer: &heavyBall{}, Rate: Constant(0.01)}, func(_ context.Context, s *Session) error {
+					for step := range s.Steps(Sampler{Samples: 32, Batch: 8, Epochs: epochs}) {
+						if _, err := s.Train(step, data.row); err != nil {
+							return err
+						}
+						m.w2[0] /= 2
+						if published {
+							_, _ = s.Evaluate(3, data.row, func(int, []float32) float64 { return 0 }) // s.Err has the error
+						}
+					}
+					if s.Rank() == 0 && s.Err() == nil {
+						weights = slices.Concat(m.w1, m.w2)
+					}
+					return s.Err()
+				})
+			}, nil)
+			return weights
+		}
+		want := train(control.Checkpointing{}, 2, 0)
+		for _, first := range []struct{ epochs, maxSteps int }{{2, 4}, {1, 0}} {
+			saves := control.Checkpointing{Dir: t.TempDir(), Every: 4, Keep: 1, Resume: true}
+			train(saves, first.epochs, first.maxSteps)
+			if got := train(saves, 2, 0); len(want) == 0 || !slices.Equal(got, want) {
+				t.Errorf("published %v, first job %+v: the resumed job's weights differ from an uninterrupted job's", published, first)
+			}
+		}
+	}
+}
+
 func TestMaxStepsOfSum(t *testing.T) {
 	saves := control.Checkpointing{Dir: t.TempDir(), Keep: 1, Resume: true}
 	run := func(limit int) ([]error, *Cluster) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/internal/protocol"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
@@ -168,7 +169,11 @@ func (c *checkpointer) writeLast() error {
 		return err
 	}
 	c.meta = c.newMeta()
-	if !under {
+	changed, err := c.changedSinceCopy()
+	if err != nil {
+		return err
+	}
+	if !under && !changed {
 		if done, err := c.broadcastBool(0, c.p.isSaved(c.meta) && !isDeleted(c.p.saved.Load().Path)); done || err != nil {
 			c.amend(err)
 			return err
@@ -176,8 +181,7 @@ func (c *checkpointer) writeLast() error {
 	}
 	c.Open, c.Owed = false, false
 	var sums []checkpoint.Sum
-	var err error
-	if under {
+	if under && !changed {
 		sums, err = w.Taken()
 	} else {
 		c.doing.Set(steptime.Saves)
@@ -212,6 +216,7 @@ func (c *checkpointer) writeLast() error {
 	if bad {
 		return c.shareWriteError(0, err)
 	}
+	c.copied = 0
 	if c.rank == 0 && !c.p.emergency.orphaned.Load() { // a job that has taken over may need the older checkpoints
 		c.doing.Set(steptime.Saves)
 		if err := w.Retain(c.ctx, c.attempt()); err != nil && c.ctx.Err() == nil {
@@ -219,6 +224,21 @@ func (c *checkpointer) writeLast() error {
 		}
 	}
 	return nil
+}
+
+// changedSinceCopy reports whether the last step has a background checkpoint that lacks the changes of the step's loop
+// body, such as clipped weights. It is collective.
+func (c *checkpointer) changedSinceCopy() (bool, error) {
+	if c.copied == 0 || c.copied != c.meta.Step || c.st.Foreign != nil {
+		return false, nil
+	}
+	changed := []int64{0}
+	if !c.p.saver.Matches(c.shard) {
+		changed[0] = 1
+	}
+	c.doing.Set(steptime.Waits)
+	err := c.comm.AllReduce(kernels.Of(changed), kernels.Max)
+	return changed[0] != 0, err
 }
 
 // isDeleted reports whether the checkpoint that was published at path was in a directory, and no longer exists.

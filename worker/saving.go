@@ -45,12 +45,13 @@ type checkpointer struct {
 	catalog *shardstore.Catalog // of a sharded state; built on first use
 
 	protocol.Checkpoints
-	shard *checkpoint.Shard
-	meta  checkpoint.Meta
-	sums  []checkpoint.Sum // on rank 0: checksums of the latest checkpoint it began to publish
-	tried int              // the step of the last checkpoint that publishSoon waited for; it waits only once per checkpoint
-	taken int              // number of background checkpoints
-	held  time.Duration    // total time for which they delayed steps
+	shard  *checkpoint.Shard
+	meta   checkpoint.Meta
+	sums   []checkpoint.Sum // on rank 0: checksums of the latest checkpoint it began to publish
+	tried  int              // the step of the last checkpoint that publishSoon waited for; it waits only once per checkpoint
+	copied int              // the step of the last background checkpoint; 0 if writeLast has published one since
+	taken  int              // number of background checkpoints
+	held   time.Duration    // total time for which they delayed steps
 }
 
 // openArchive opens the checkpoint location, once.
@@ -230,7 +231,7 @@ func (c *checkpointer) afterStep(do protocol.Actions) error {
 		return err
 	}
 	c.Owed, c.Open, c.meta = false, true, c.newMeta()
-	c.p.took = start
+	c.p.took, c.copied = start, c.meta.Step
 	c.taken++
 	return c.p.saver.Save(c.attempt(), c.shard)
 }

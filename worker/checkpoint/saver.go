@@ -1,8 +1,10 @@
 package checkpoint
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 )
@@ -90,6 +92,13 @@ func (s *Saver) Taken() ([]Sum, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.sums, s.err
+}
+
+// Matches reports whether the last Save copied the data that shard has now.
+func (s *Saver) Matches(shard *Shard) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.EqualFunc(s.data, shard.live(), bytes.Equal)
 }
 
 // Withdraw starts removing the files of the last Save. Call it if they will never be published, so that failed

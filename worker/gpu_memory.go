@@ -7,6 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/compute/gpuhandle"
 	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/kernels/cuda"
+	"github.com/gorun-ml/gorun/worker/internal/aliasing"
 )
 
 // The remedies for a GPU that has run out of memory.
@@ -33,7 +34,7 @@ func (p *process) adviseOnGPUMemory(st *State, err error) error {
 // replicaBytesOnGPU returns the GPU memory that a model that is not partitioned needs with any batch size.
 func (st *State) replicaBytesOnGPU() int64 {
 	frozen, _ := st.base()
-	params := st.Model.Params()
+	params := aliasing.Params(st.Model)
 	bytes := bytesIn(frozen) + 2*bytesIn(params)
 	for _, i := range sparseParams(st.Model) {
 		bytes -= int64(len(params[i].Data.Bytes)) // it has no dense gradient

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/aliasing"
 	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 )
 
@@ -51,5 +52,5 @@ func (s *Session) logRoute() {
 
 // bucketBytes returns an upper bound on the total size of the gradient buckets for st's model.
 func bucketBytes(st *State) int {
-	return gradsync.Layout{Params: internalTensors(st.Model.Params()), Unbucketed: sparseParams(st.Model), Wire: st.Wire}.MaxBytes()
+	return gradsync.Layout{Params: internalTensors(aliasing.Params(st.Model)), Unbucketed: sparseParams(st.Model), Wire: st.Wire}.MaxBytes()
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/cost/sizing"
 	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/topology"
+	"github.com/gorun-ml/gorun/worker/internal/aliasing"
 	"github.com/gorun-ml/gorun/worker/internal/pipeline"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
@@ -102,7 +103,7 @@ func (c *compiler) checkMemoryBudget() error {
 		return nil
 	}
 	frozen, _ := m.Base()
-	own := bytesIn(c.st.all) + bytesIn(m.Params()) // parameters count twice, for their gradients
+	own := bytesIn(c.st.all) + bytesIn(aliasing.Params(m)) // parameters count twice, for their gradients
 	b := budget{host: int64(ram.Total()), ranks: c.localRanks(), shared: bytesIn(frozen), own: own}
 	for _, t := range c.st.all {
 		if n := int64(len(t.Data.Bytes)); c.st.host.Shares(tensor.Tensor(t)) {

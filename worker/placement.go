@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/gorun-ml/gorun/kernels/optim"
+	"github.com/gorun-ml/gorun/worker/internal/aliasing"
 	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 	"github.com/gorun-ml/gorun/worker/internal/offload"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
@@ -51,7 +52,7 @@ func (s *Session) placeState() error {
 // placeReplica adds the whole trained state to state, and keeps that on the GPU until Run returns.
 func (s *Session) placeReplica(state gradsync.State) (err error) {
 	st := s.st
-	state.Weights, state.Moments = internalTensors(st.Model.Params()), internalTensors(st.optimizer)
+	state.Weights, state.Moments = internalTensors(aliasing.Params(st.Model)), internalTensors(st.optimizer)
 	if o, ok := tensor.MatricesOf(st.Optimizer).(tensor.MatrixLauncher); ok {
 		state.Scratch = o.Scratch()
 	}
@@ -76,17 +77,20 @@ func (s *Session) placeShards(state gradsync.State) (err error) {
 	return err
 }
 
-func (s *Session) noteWeightCopies() {
-	s.Log("note: the program changes its weights between steps, so each step copies them from the GPU and back")
-}
-
-// checkWeightAccess returns an error if the program's use of the weights since the last step has failed.
-func (st *State) checkWeightAccess() error {
-	err := st.placement.AccessErr()
-	if errors.Is(err, gradsync.ErrStaleWrite) {
-		return BadInput(err)
+// lendWeights lets the body of a training loop use weights that are on the GPU.
+func (s *Session) lendWeights() error {
+	st := s.st
+	if st.placement == nil || st.ShardParameters { // with which Model.Params has no values
+		return nil
 	}
-	return err
+	reason := aliasing.Reason(st.Model)
+	aliased := reason != "" && !st.ResidentWeights
+	if aliased && !s.p.notedCopies {
+		s.p.notedCopies = true
+		s.Log("note: each step copies the weights from the GPU and back, because the program %s: "+
+			"to avoid that, see State.ResidentWeights", reason)
+	}
+	return st.placement.EndStep(aliased)
 }
 
 // returnFromGPU gives the state back to the host at the end of a session. Shards also lose their GPU memory, because

@@ -51,12 +51,13 @@ type process struct {
 	threads  threadLimits   // zero if this rank doesn't own its process
 	share    bool           // derive GOMAXPROCS from the number of local ranks
 
-	device     control.Device // the requested device
-	assignment rankgpu.Assignment
-	whyCPU     string      // why the model was not given the GPU, or ""
-	unclaimed  bool        // this process will claim a GPU when it gets a rank
-	gpu        *device.GPU // the model's GPU; nil on the CPU
-	fallbacks  sync.Map    // the reasons that fallBackToCPU has reported
+	device      control.Device // the requested device
+	assignment  rankgpu.Assignment
+	whyCPU      string      // why the model was not given the GPU, or ""
+	notedCopies bool        // the user knows that each step copies the weights
+	unclaimed   bool        // this process will claim a GPU when it gets a rank
+	gpu         *device.GPU // the model's GPU; nil on the CPU
+	fallbacks   sync.Map    // the reasons that fallBackToCPU has reported
 
 	algorithm string // from the environment; Network.Algorithm overrides it for one phase
 

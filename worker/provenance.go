@@ -37,8 +37,8 @@ func passed(was []stepRange, next stepRange) []stepRange {
 	return slices.Clone(was[max(0, len(was)-mostStretches):])
 }
 
-// Trained returns the model's parameters and buffers. They alias live memory and change with the next step. If the
-// State keeps averaged or best weights, Trained returns those.
+// Trained returns the model's parameters and buffers. They alias live memory, and are valid until the next step.
+// If the State keeps averaged or best weights, Trained returns those.
 //
 // For a partitioned model, Trained returns a full copy, which is available only on rank 0 and outside of loops over
 // Steps. Otherwise it ends the session and returns nil.

@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/worker/internal/aliasing"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
@@ -71,7 +72,7 @@ func (r *reporter) histograms() *control.Histograms {
 	if replicated != nil {
 		params = replicated.Params()
 	} else {
-		params = r.st.Model.Params()
+		params = aliasing.Params(r.st.Model)
 	}
 	all := steptime.Histograms(internalTensors(params), func(t tensor.Tensor) { r.st.placement.DownloadRange(t, 0, len(t.Data.Bytes)) })
 	return &all

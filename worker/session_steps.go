@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -165,7 +164,6 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 	if err := s.placeState(); err != nil {
 		return err
 	}
-	s.st.placement.BeginLoop(s.noteWeightCopies)
 	if err := s.saving.begin(); err != nil {
 		return err
 	}
@@ -207,7 +205,7 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 // returnToHost copies the trained state back to host memory after a loop over Steps.
 func (s *Session) returnToHost() {
 	s.limitProcs(false)
-	if err := cmp.Or(s.st.placement.MoveToHost(), s.st.checkWeightAccess()); err != nil {
+	if err := s.st.placement.MoveToHost(); err != nil {
 		s.fail(err)
 	}
 }

@@ -24,7 +24,7 @@ func (s *Session) Train(step Step, read ...Row) (loss float64, err error) {
 	if loss, err = s.trainStep(step, read); err != nil {
 		return 0, err
 	}
-	if err := s.st.placement.OpenToProgram(); err != nil {
+	if err := s.lendWeights(); err != nil {
 		return 0, s.fail(err)
 	}
 	return loss, nil
@@ -55,7 +55,7 @@ func (s *Session) trainStep(step Step, read []Row) (loss float64, err error) {
 		row = s.stepper.feed.Guarded(row)
 	}
 	if err == nil {
-		err = cmp.Or(s.st.placement.MoveToDevice(), s.st.checkWeightAccess())
+		err = s.st.placement.MoveToDevice()
 	}
 	if err != nil {
 		return 0, s.fail(err)

@@ -74,6 +74,10 @@ type State struct {
 	// cores. On a GPU, TF32 takes precedence if both are set. CPUs with AVX512-BF16 also use bfloat16 for matrix
 	// multiplication, which is up to twice as fast. Other CPUs ignore it.
 	BFloat16 bool
+	// ResidentWeights promises that a loop over Steps calls Model.Params after Train before it reads or changes the
+	// weights. A GPU then copies them only for those calls. By default, it copies them to the host and back in every
+	// step if the program has ever called Params, or keeps nodes of its gorgonia graph.
+	ResidentWeights bool
 	// Network configures how the ranks communicate.
 	Network Network
 	// SkipDataCheck disables the check that all ranks read the same data. For that check, each rank reads a few

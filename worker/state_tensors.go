@@ -9,6 +9,7 @@ import (
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/aliasing"
 	"github.com/gorun-ml/gorun/worker/internal/hostshare"
 	"github.com/gorun-ml/gorun/worker/internal/mesh"
 	"github.com/gorun-ml/gorun/worker/internal/shardstore"
@@ -18,9 +19,9 @@ import (
 // modelTensors returns the model's parameters, followed by its buffers.
 func modelTensors(m Model) []Tensor {
 	if o, ok := m.(Observer); ok {
-		return slices.Concat(m.Params(), o.Buffers())
+		return slices.Concat(aliasing.Params(m), o.Buffers())
 	}
-	return m.Params()
+	return aliasing.Params(m)
 }
 
 // cuts returns, for each of the model's tensors, the tensor-parallel slice of the full tensor that this rank holds.
@@ -35,7 +36,7 @@ func (st *State) cuts() []Cut {
 // describeModel validates this rank's part of the model, and returns the names, shapes and types of its tensors,
 // and the order in which the backward pass produces their gradients.
 func (st *State) describeModel() (mesh.Module, error) {
-	m := mesh.Module{Params: len(st.Model.Params()), Order: st.Model.BackwardOrder()}
+	m := mesh.Module{Params: len(aliasing.Params(st.Model)), Order: st.Model.BackwardOrder()}
 	_, m.Base = st.base()
 	if len(m.Order) != m.Params {
 		return m, fmt.Errorf("the backward pass produces %d gradients for %d parameters", len(m.Order), m.Params)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/gorun-ml/gorun/kernels/optim"
 	"github.com/gorun-ml/gorun/topology"
+	"github.com/gorun-ml/gorun/worker/internal/aliasing"
 	"github.com/gorun-ml/gorun/worker/internal/embedding"
 	"github.com/gorun-ml/gorun/worker/internal/fsdp"
 	"github.com/gorun-ml/gorun/worker/internal/gradsync"
@@ -91,7 +92,7 @@ func (s *Session) newStepper() (x *stepper, err error) {
 	if module.Params == 0 && st.Stages < 2 && x.tables == nil { // a stage may be frozen
 		return nil, errors.New("the model has no parameters")
 	}
-	layout := gradsync.Layout{Params: internalTensors(st.Model.Params()), Order: module.Order, Unbucketed: module.With(mesh.ShardParameters), Wire: st.Wire}
+	layout := gradsync.Layout{Params: internalTensors(aliasing.Params(st.Model)), Order: module.Order, Unbucketed: module.With(mesh.ShardParameters), Wire: st.Wire}
 	if o, ok := st.Model.(Observer); ok && len(o.Observed()) > 0 && !x.spare() {
 		x.observer, layout.Stats = o, len(o.Observed())
 		x.absorb = func() { o.Absorb(x.reducer.Stats(), x.step.Weight) }

@@ -4,16 +4,18 @@ package device_test
 
 import (
 	"context"
-	"errors"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
-	"github.com/gorun-ml/gorun/worker/internal/gradsync"
+	"github.com/gorun-ml/gorun/worker/graph"
 	"github.com/gorun-ml/gorun/worker/model"
+	"github.com/gorun-ml/gorun/worker/optimizer"
+	G "gorgonia.org/gorgonia"
 )
 
 // A loopBody is what a program has after a step.
@@ -64,9 +66,10 @@ func TestLoopBodyChangesWeightsOnGPU(t *testing.T) {
 	bodies := map[string]func(loopBody, *result){
 		"Params":      func(b loopBody, _ *result) { clip(b.model.Params(), initialLimit) },
 		"kept memory": func(b loopBody, _ *result) { clip(b.kept, initialLimit) },
-		"kept memory, then Params": func(b loopBody, _ *result) {
-			clip(b.kept, initialLimit)
-			b.model.Params()
+		"kept memory, once": func(b loopBody, _ *result) {
+			if b.step == 3 {
+				clip(b.kept, 0.05)
+			}
 		},
 		"once, then Evaluate": func(b loopBody, r *result) {
 			if b.step == 3 {
@@ -88,7 +91,8 @@ func TestLoopBodyChangesWeightsOnGPU(t *testing.T) {
 		},
 	}
 	for name, body := range bodies {
-		program, base := trainWithBody(4, body), mlp.with(watched)
+		program := trainWithBody(4, body)
+		base := mlp.with(watched).with(func(st *worker.State) { st.ResidentWeights = !strings.HasPrefix(name, "kept") })
 		selectDevice(t, "cpu", "false")
 		want, err := program(t.Context(), base(t))
 		must(t, err)
@@ -110,29 +114,75 @@ func TestLoopBodyChangesWeightsOnGPU(t *testing.T) {
 	}
 }
 
-func TestLateWritesToKeptMemoryFailOnGPU(t *testing.T) {
+// denseGraph returns the state of a gorgonia graph with 40 kB of weights. It passes their node to built.
+func denseGraph(t *testing.T, built func(w *G.Node)) *worker.State {
+	m, err := graph.New(func(g *G.ExprGraph, rows int) (graph.Net, error) {
+		x, y := graph.Input(g, "x", rows, 100), graph.Input(g, "y", rows, 100)
+		w := graph.Param(g, "w", graph.Zeros(), 100, 100)
+		built(w)
+		out := G.Must(G.Mul(x, w))
+		return graph.Net{Inputs: G.Nodes{x, y}, Params: G.Nodes{w}, Losses: G.Must(graph.SquaredError(out, y)), Outputs: out}, nil
+	})
+	must(t, err)
+	return &worker.State{Model: m, Optimizer: &optimizer.SGD{}, Rate: worker.Constant(1e-3)}
+}
+
+func afterEachStep(t *testing.T, st *worker.State, body func(step int)) {
+	must(t, worker.Run(t.Context(), st, func(_ context.Context, s *worker.Session) error {
+		for step := range s.Steps(worker.Sampler{Samples: 2, Batch: 2, Epochs: 5}) {
+			if _, err := s.Train(step, readSample); err != nil {
+				return err
+			}
+			body(step.Number + 1)
+		}
+		return s.Err()
+	}))
+}
+
+func TestKeptNodesAreCurrentOnGPU(t *testing.T) {
+	seen := map[string][]float32{}
+	for _, device := range []string{"cpu", "cuda"} {
+		selectDevice(t, device, "false")
+		var w *G.Node
+		afterEachStep(t, denseGraph(t, func(n *G.Node) { w = n }), func(step int) {
+			values := w.Value().Data().([]float32)
+			seen[device] = append(seen[device], values[4321])
+			if step == 3 {
+				values[4321] *= 2
+			}
+		})
+	}
+	if d := approx.MaxRelDiff(seen["cuda"], seen["cpu"], 0); !(d < 1e-4) {
+		t.Errorf("a weight after each step: %v", seen)
+	}
+}
+
+func TestWeightsStayOnGPUUnlessTheProgramHoldsThem(t *testing.T) {
+	uploaded := fakeFunction[func() int32](t, "fakeUploaded")
 	selectDevice(t, "cuda", "true")
 	for name, c := range map[string]struct {
-		steps  int
-		change func(loopBody) // from step 2 on
-		want   error
+		configure func(*worker.State)
+		want      []int
 	}{
-		"in the middle":   {3, func(b loopBody) { clip(b.kept, 0) }, gradsync.ErrStaleWrite},
-		"after the last":  {2, func(b loopBody) { clip(b.kept, 0) }, gradsync.ErrStaleWrite},
-		"only a download": {3, func(b loopBody) { b.Trained() }, nil},
-		"before a download": {2, func(b loopBody) {
-			clip(b.kept, 0)
-			b.Trained()
-		}, gradsync.ErrStaleWrite},
-		"stale values stay the same": {260, func(b loopBody) { clip(b.kept, 1.5*initialLimit) }, gradsync.ErrStaleWrite},
+		"default":         {func(*worker.State) {}, []int{1, 4, 5}},
+		"Recompute":       {func(st *worker.State) { st.Recompute = true }, []int{1, 4, 5}},
+		"Average":         {func(st *worker.State) { st.Average = 0.9 }, []int{1, 4, 5}},
+		"Muon":            {optimizedBy[optimizer.Muon], []int{1, 4, 5}},
+		"ResidentWeights": {func(st *worker.State) { st.ResidentWeights = true }, []int{1, 4}},
 	} {
-		_, err := trainWithBody(c.steps, func(b loopBody, _ *result) {
-			if b.step > 1 {
-				c.change(b)
+		st := denseGraph(t, func(*G.Node) {})
+		c.configure(st)
+		var got []int
+		afterEachStep(t, st, func(step int) {
+			if uploaded() >= 40_000 {
+				got = append(got, step)
 			}
-		})(t.Context(), mlp(t))
-		if !errors.Is(err, c.want) {
-			t.Errorf("%s: error %v, want %v", name, err, c.want)
+			if step == 3 {
+				st.Model.Params()
+			}
+		})
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: steps %v uploaded the weights, want %v", name, got, c.want)
 		}
 	}
 }

@@ -111,6 +111,7 @@ func (r *result) optimizerDevice() string {
 }
 
 func train(ctx context.Context, st *worker.State) (r result, err error) {
+	st.ResidentWeights = true // for hostState
 	err = worker.Run(ctx, st, func(ctx context.Context, s *worker.Session) error {
 		params := st.Model.Params()
 		for step := range s.Steps(worker.Sampler{Samples: 4, Batch: 2, Epochs: 1}) {

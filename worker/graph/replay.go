@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/internal/aliasing"
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/program"
@@ -18,7 +19,7 @@ import (
 // gorgonia graph.
 func (m *Model) Build(to nn.Backend, rows int) (built nn.Built, err error) {
 	if m.net != nil {
-		return m.net.Build(trained{to, slices.Concat(m.Params(), m.Buffers())}, rows)
+		return m.net.Build(trained{to, slices.Concat(aliasing.Params(m), m.Buffers())}, rows)
 	}
 	err = withGorgonia(func() error {
 		built, err = m.replay(to, rows)

@@ -1,6 +1,9 @@
 package graph
 
-import "github.com/gorun-ml/gorun/worker"
+import (
+	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/internal/aliasing"
+)
 
 // Take restricts the model to the pipeline stage given by r, or restores the whole model. See model.Model.Take.
 func (m *Model) Take(r worker.Role) error {
@@ -21,5 +24,5 @@ func (m *Model) weights() (params, states []worker.Tensor) {
 	if m.staged {
 		return nil, m.states
 	}
-	return m.Params(), m.Buffers()
+	return aliasing.Params(m), m.Buffers()
 }

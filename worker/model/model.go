@@ -27,6 +27,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/gemm"
 	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/internal/aliasing"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/op"
@@ -35,6 +36,7 @@ import (
 
 // A Model is a trainable network. It implements worker.Model.
 type Model struct {
+	tracker
 	source  Source
 	params  []worker.Tensor
 	states  []worker.Tensor
@@ -70,6 +72,8 @@ type Model struct {
 	sourceUses tensor.Uses // of a Source's weights
 	gathered   *Model      // the full model, gathered when the user's program first calls a sharded model
 }
+
+type tracker = aliasing.Tracker
 
 // A Source builds a network for a batch size of rows. In the first call, params and states are nil. In later calls
 // they are the tensors that the first call returned, and the Source must reuse their memory. With pipeline
@@ -151,6 +155,7 @@ var errNotCompiled = errors.New("the model was not compiled: call Compile with t
 // the parameters and their initial values.
 func New(s Source) (*Model, error) {
 	m := &Model{source: s, device: program.CPU{}}
+	aliasing.SetInSource(m, true)
 	if err := m.compile(2); err != nil {
 		return nil, err
 	}
@@ -159,11 +164,12 @@ func New(s Source) (*Model, error) {
 	return m, nil
 }
 
-// Params returns the trainable parameters, in the order in which they were declared. During training on a GPU, it
-// downloads them, and the caller may read and change them until the next step.
+// Params returns the trainable parameters, in the order in which they were declared. The caller may read and change
+// them between steps. On a GPU that takes copies (see worker.State.ResidentWeights), so get shapes from Outline.
 func (m *Model) Params() []worker.Tensor {
 	m.fill()
 	m.borrowFromGPU()
+	aliasing.MarkReturned(m)
 	return copied(m.params)
 }
 

@@ -25,7 +25,7 @@ type State struct {
 //	host    ──MoveToDevice──►  device   steps are computed there
 //	        ◄──MoveToHost────           the host reads and writes: between loops over Steps, and to repair
 //	        ◄───Download─────           the host only reads: to save
-//	        ◄─────lend───────           the program reads and writes the weights (placement_access.go)
+//	        ◄─────lend───────           the program reads and writes the weights between steps
 //
 // While the host's copy is authoritative, each program that runs on the GPU first uploads the weights. A nil Placement
 // means that they are always in host memory.
@@ -34,7 +34,9 @@ type Placement struct {
 	state         State
 	held          [][]byte
 	onDevice      bool
-	access        hostAccess
+	betweenSteps  bool  // the user's program has control
+	lent          bool  // the host's weights are authoritative, although the GPU's optimizer state may be
+	lendErr       error // why lend has failed
 	readOnly      bool  // both copies of the weights are current
 	peerAccessErr error // why peer access between the GPUs is unavailable, or nil
 }
@@ -84,7 +86,7 @@ func (p *Placement) GPU() *device.GPU { return p.gpu }
 
 // resident reports whether the GPU's copy of the weights is authoritative. Otherwise the methods below that copy
 // tensors for one side to read do nothing.
-func (p *Placement) resident() bool { return p != nil && p.onDevice && !p.access.lent }
+func (p *Placement) resident() bool { return p != nil && p.onDevice && !p.lent }
 
 // MoveToDevice uploads the parameters and optimizer state if necessary, and makes the GPU's copy the authoritative
 // one.
@@ -92,13 +94,13 @@ func (p *Placement) MoveToDevice() error {
 	if p == nil {
 		return nil
 	}
-	p.closeToProgram()
-	err := p.refresh()
+	p.betweenSteps = false
+	err := cmp.Or(p.lendErr, p.refresh())
 	if err == nil && !p.onDevice {
 		err = p.transfer(p.gpu.Upload, p.state.Moments)
 	}
 	if err == nil {
-		p.onDevice, p.access.lent = true, false
+		p.onDevice, p.lent = true, false
 	}
 	return err
 }
@@ -108,18 +110,32 @@ func (p *Placement) MoveToDevice() error {
 func (p *Placement) MoveToHost() error {
 	err := p.Download()
 	if p != nil && err == nil {
-		p.onDevice, p.access.open = false, false
+		p.onDevice = false
 	}
 	return err
 }
 
+// EndStep lets the program use the weights until the next MoveToDevice. They are downloaded now if the program may
+// already hold their memory, and otherwise when it asks for that.
+func (p *Placement) EndStep(aliased bool) error {
+	p.betweenSteps = true
+	if aliased {
+		p.lend()
+	}
+	return p.lendErr
+}
+
+// lend makes the host's weights current and authoritative until the next step. The next move returns its error.
+func (p *Placement) lend() {
+	if p.betweenSteps && p.lendErr == nil {
+		p.lendErr = p.DownloadWeights()
+		p.lent = p.lendErr == nil
+	}
+}
+
 // refresh uploads the weights if the host may have changed them.
 func (p *Placement) refresh() error {
-	if p.readOnly {
-		return nil
-	}
-	p.detectWrites()
-	if p.resident() {
+	if p.resident() || p.readOnly {
 		return nil
 	}
 	return p.transfer(p.gpu.Upload, p.state.Weights)
@@ -141,20 +157,18 @@ func (p *Placement) Download() error {
 	if p == nil || !p.onDevice {
 		return nil
 	}
-	return cmp.Or(p.DownloadWeights(), p.transfer(p.gpu.Download, p.state.Moments))
+	return cmp.Or(p.lendErr, p.DownloadWeights(), p.transfer(p.gpu.Download, p.state.Moments))
 }
 
 // DownloadWeights makes the host's copy of the parameters current.
 func (p *Placement) DownloadWeights() error {
-	p.detectWrites()
-	if !p.resident() || p.watching() && p.access.probing() { // a probe has downloaded them
+	if !p.resident() {
 		return nil
 	}
-	defer p.recordChecksum()
 	return p.DownloadTensors(p.state.Weights)
 }
 
-// DownloadTensors makes the host's copy of some tensors current. Like DownloadRange, it is for use within a step.
+// DownloadTensors makes the host's copy of some tensors current.
 func (p *Placement) DownloadTensors(tensors []tensor.Tensor) error {
 	if !p.resident() {
 		return nil
@@ -196,6 +210,6 @@ func (p *Placement) Close() error {
 	for _, x := range p.held {
 		errs = append(errs, p.gpu.Release(x))
 	}
-	p.state, p.held, p.access.open = State{}, nil, false
+	p.state, p.held = State{}, nil
 	return errors.Join(errs...)
 }

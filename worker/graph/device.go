@@ -9,7 +9,7 @@ import (
 )
 
 // ComputeOn sets the device for later calls to Compile. See model.Model.ComputeOn.
-func (m *Model) ComputeOn(d program.Device) error {
+func (m Model) ComputeOn(d program.Device) error {
 	err := m.Model.ComputeOn(d)
 	if _, onCPU := d.(program.CPU); onCPU || m.source == nil || err != nil {
 		return err

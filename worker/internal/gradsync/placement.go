@@ -35,7 +35,7 @@ type Placement struct {
 	held          [][]byte
 	onDevice      bool
 	betweenSteps  bool  // the user's program has control
-	lent          bool  // the host's weights are authoritative, although the GPU's optimizer state may be
+	lent          bool  // the host's copy of the weights is authoritative, even if onDevice is set
 	lendErr       error // why lend has failed
 	readOnly      bool  // both copies of the weights are current
 	peerAccessErr error // why peer access between the GPUs is unavailable, or nil

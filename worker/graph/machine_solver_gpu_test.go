@@ -65,7 +65,7 @@ func solveOnGPU(t *testing.T, store *resident.Store, onGPU bool, dt tensor.Dtype
 
 func TestSolversOnGPUMatchCPUExactly(t *testing.T) {
 	var store resident.Store
-	store.Use(openGPU(t))
+	store.Use(openGPU(t), func(err error) { t.Error(err) })
 	defer store.Trim()
 	options := []G.SolverOpt{G.WithL1Reg(0.03), G.WithL2Reg(0.07), G.WithBatchSize(3), G.WithClip(0.3)}
 	for _, newSolver := range []func(...G.SolverOpt) G.Solver{

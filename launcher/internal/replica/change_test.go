@@ -126,3 +126,17 @@ func TestTransferPassesOverTheDead(t *testing.T) {
 	propose(t, members, "1")
 	same(t, 2, slice(members)...)
 }
+
+func TestAddingAFourthVoterAwaitsOnlyTheCommit(t *testing.T) {
+	n := newNetwork(t)
+	members := startMembers(t, n, "a", "b", "c")
+	awaited := func() int { return len(propose(t, members, "entry").awaitedAfterAdd()) }
+	eventually(t, "three voters wait for both followers", func() bool { return awaited() == 2 })
+	l := n.listen(t, "d")
+	d := startMember(t, n, Config{Self: "d", Listener: l})
+	add(t, members, "d", l.Addr().String())
+	members["d"] = d
+	if got := awaited(); got != 0 {
+		t.Errorf("four voters wait for %d members", got)
+	}
+}

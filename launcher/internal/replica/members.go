@@ -55,16 +55,29 @@ func (g *Group) Add(ctx context.Context, name, addr string) error {
 	if err != nil {
 		return err
 	}
-	// This member and the new one may already form a majority. If this member died now, the others could not elect
-	// the new member, which they don't know about yet. So wait until all live members have the change.
 	heard, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
-	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
-		if g.wire.responsive(s.ID) {
-			_ = g.awaitIndex(heard, term, s.ID, index) // on error, the member has died
-		}
+	for _, other := range g.awaitedAfterAdd() {
+		_ = g.awaitIndex(heard, term, other, index) // on error, the member has died
 	}
 	return nil
+}
+
+// awaitedAfterAdd returns the members that must store the addition of a voter before Add returns.
+//
+// Among three voters, the leader and the new one are a majority. If the leader died, the third could not elect a member
+// that it doesn't know. Among four, the commit has reached another old voter. Waiting for the one that is being replaced
+// would only prolong a state in which a partition can leave neither side with a quorum.
+func (g *Group) awaitedAfterAdd() (members []raft.ServerID) {
+	if len(g.Voters()) > 3 {
+		return nil
+	}
+	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
+		if g.wire.responsive(s.ID) {
+			members = append(members, s.ID)
+		}
+	}
+	return members
 }
 
 // awaitIndex waits until member id has stored the entry at index, or this member loses leadership.

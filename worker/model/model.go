@@ -169,7 +169,7 @@ func New(s Source) (*Model, error) {
 func (m *Model) Params() []worker.Tensor {
 	m.fill()
 	m.borrowFromGPU()
-	aliasing.MarkReturned(m)
+	aliasing.MarkReturned(&m.tracker)
 	return copied(m.params)
 }
 

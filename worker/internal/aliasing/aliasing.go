@@ -15,8 +15,8 @@ type Model interface{ tracking() *Tracker }
 
 func (t *Tracker) tracking() *Tracker { return t }
 
-// MarkReturned records a call of the model's Params method.
-func MarkReturned(m Model) { atomic.StoreUint32(&m.tracking().returned, 1) }
+// MarkReturned records a call of the model's Params method. It is not a method, because the model would export it.
+func MarkReturned(t *Tracker) { atomic.StoreUint32(&t.returned, 1) }
 
 // SetInSource records whether the program can reach the parameters through the code that defines the network.
 func SetInSource(m Model, reachable bool) { m.tracking().inSource = reachable }

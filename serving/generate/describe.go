@@ -1,10 +1,12 @@
 package generate
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"runtime/debug"
 
+	"github.com/gorun-ml/gorun/internal/formats/weights"
 	"github.com/gorun-ml/gorun/kernels/gemm"
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/op"
@@ -26,8 +28,8 @@ func (c *code) vocabulary() int { return c.Tensors[c.output].Shape.Size() }
 
 // describe compiles the pretrained model f for a batch size and sequence length of 1. Weights stored as bfloat16
 // stay in that type, which gives the same results and halves the memory traffic. If f.Int8 is set, describe
-// quantizes the weights on the given number of threads.
-func describe(f *pretrained.File, threads int) (*code, error) {
+// quantizes the weights on the given number of threads. The program's weights are in snapshot or on the heap.
+func describe(f *pretrained.File, snapshot *weights.Snapshot, threads int) (*code, error) {
 	if f.Int8 && f.BFloat16 {
 		return nil, errors.New("both Int8 and BFloat16 are set: choose one type for the weights")
 	}
@@ -41,8 +43,10 @@ func describe(f *pretrained.File, threads int) (*code, error) {
 		builder = &int8Backend{plain: to, vocabulary: f.Family().Vocabulary, quantizer: gemm.Quantizer{Threads: threads}}
 		defer debug.FreeOSMemory() // the largest matrix in float32 would stay resident until the next collection
 	}
-	built, err := f.Frozen().Build(builder, 1)
-	if err != nil {
+	net := f.Frozen()
+	net.Base.Weights.(weights.Copier).CopyInto(snapshot)
+	built, err := net.Build(builder, 1)
+	if err = cmp.Or(snapshot.Err(), err); err != nil {
 		return nil, err
 	}
 	c := &code{token: built.Input.Of.(program.Value), place: to.place, output: built.Output.Of.(program.Value), layers: make(map[int]*attention)}
@@ -86,7 +90,7 @@ func (b *backend) Tensor(k nn.Kind, name string, shape nn.Shape, initial func([]
 	return b.Constant(op.View{Shape: shape, Data: data}), nil
 }
 
-// Stored adds a weight to the program as a constant that uses the pretrained file's memory without copying it.
+// Stored adds a weight to the program as a constant that uses the snapshot's memory without copying it.
 func (b *backend) Stored(_ string, s nn.Shape, values func() []float32) (any, error) {
 	return b.Constant(op.View{Shape: s, Data: values()}), nil
 }

@@ -56,7 +56,7 @@ func open(t testing.TB, name string) *pretrained.File {
 // halted is a model whose loop has not been started, and whose texts have no end token.
 func halted(t testing.TB, f *pretrained.File, o Options) (*Model, *engine) {
 	t.Helper()
-	m, e, err := prepare(f, o)
+	m, e, err := prepare(f, new(weights.Snapshot), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +146,7 @@ func TestStoredBFloat16StaysSo(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	dir := folder(t, "mistral", letters)
 	halves := func() bool {
-		c, err := describe(open(t, dir), 1)
+		c, err := describe(open(t, dir), new(weights.Snapshot), 1)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -18,6 +18,7 @@ import (
 	"sync"
 
 	"github.com/gorun-ml/gorun/internal/compute/family"
+	"github.com/gorun-ml/gorun/internal/formats/weights"
 	"github.com/gorun-ml/gorun/worker/data/tokens"
 	"github.com/gorun-ml/gorun/worker/pretrained"
 )
@@ -43,6 +44,7 @@ var errClosed = errors.New("the model is closed")
 // A Model is a loaded language model that generates text for many requests at a time. It is safe for concurrent
 // use.
 type Model struct {
+	weights    *weights.Snapshot
 	tokenizer  *tokens.Tokenizer
 	generation family.Generation
 	vocabulary int
@@ -59,19 +61,21 @@ type Model struct {
 	closed bool
 }
 
-// Load prepares f for text generation. The model uses f's memory, so close the model before closing f. The
-// fields BFloat16 and Int8 of f select the type of the weights. Load prints a warning to standard error about
-// generation settings that are not applied.
+// Load prepares f for text generation. The model copies the weights, so it is not affected if f is closed or its
+// files change. The fields BFloat16 and Int8 of f select the type of the weights. Load prints a warning to standard
+// error about generation settings that are not applied.
 func Load(f *pretrained.File, o Options) (*Model, error) {
-	m, e, err := prepare(f, o)
+	snapshot := new(weights.Snapshot)
+	m, e, err := prepare(f, snapshot, o)
 	if err != nil {
+		snapshot.Close()
 		return nil, err
 	}
 	go m.loop(e)
 	return m, nil
 }
 
-func prepare(f *pretrained.File, o Options) (*Model, *engine, error) {
+func prepare(f *pretrained.File, snapshot *weights.Snapshot, o Options) (*Model, *engine, error) {
 	traits := f.Family()
 	switch {
 	case min(o.Threads, o.Streams, o.Queue) < 0 || o.CacheBytes < 0 || max(o.Threads, o.Streams) > maxStreams:
@@ -95,7 +99,7 @@ func prepare(f *pretrained.File, o Options) (*Model, *engine, error) {
 		ends = append(ends, end)
 	}
 	threads := cmp.Or(o.Threads, runtime.GOMAXPROCS(0))
-	code, err := describe(f, threads)
+	code, err := describe(f, snapshot, threads)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -113,7 +117,7 @@ func prepare(f *pretrained.File, o Options) (*Model, *engine, error) {
 	}
 	m := &Model{
 		tokenizer: tokenizer, vocabulary: traits.Vocabulary, generation: generation, ends: ends, places: traits.Places,
-		limits: l, capacity: l.streams + min(cmp.Or(o.Queue, 256), 1<<30),
+		weights: snapshot, limits: l, capacity: l.streams + min(cmp.Or(o.Queue, 256), 1<<30),
 		wake: make(chan struct{}, 1), stopped: make(chan struct{}),
 	}
 	return m, newEngine(code, l, threads), nil
@@ -194,7 +198,7 @@ func (m *Model) end(s *sequence, err error) {
 	}
 }
 
-// Close fails all requests and waits for the current step to finish.
+// Close fails all requests, waits for the current step to finish, and releases the weights.
 func (m *Model) Close() error {
 	m.mu.Lock()
 	m.closed = true
@@ -204,6 +208,7 @@ func (m *Model) Close() error {
 	m.mu.Unlock()
 	signal(m.wake)
 	<-m.stopped
+	m.weights.Close()
 	return nil
 }
 

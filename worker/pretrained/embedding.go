@@ -1,11 +1,8 @@
 package pretrained
 
 import (
-	"bytes"
 	"fmt"
 	"strings"
-
-	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
 // fitEmbedding adjusts the model's vocabulary size and weight tying to its tensors. As in transformers and PEFT, a
@@ -19,15 +16,20 @@ func (f *File) fitEmbedding() (err error) {
 	// is reports whether a stored tensor name refers to weight. Files saved without a head omit the first component
 	// of the name.
 	is := func(name, weight string) bool { return strings.HasSuffix("."+weight, "."+name) }
-	var table, head checkpoint.Tensor
+	var table, head string
 	for _, name := range f.weights.Names() {
 		if is(name, e.Table) {
-			table, _ = f.weights.Tensor(name)
+			table = name
 		} else if name == e.Head {
-			head, _ = f.weights.Tensor(name)
+			head = name
 		}
 	}
-	tied := e.Tied && (table.Name == "" || head.Name == "" || sameValues(table, head))
+	tied := e.Tied
+	if tied && table != "" && head != "" {
+		if tied, err = f.weights.Equal(table, head); err != nil {
+			return fmt.Errorf("model %s: reading its embedding: %w", f.name, err)
+		}
+	}
 	f.copiesHead = tied
 	vocabulary := f.family.Vocabulary
 	if a := f.adapter; a != nil {
@@ -49,9 +51,4 @@ func (f *File) fitEmbedding() (err error) {
 		return fmt.Errorf("model %s with an embedding of %d rows: %w", f.name, vocabulary, err)
 	}
 	return nil
-}
-
-// sameValues reports whether two tensors have the same type and values.
-func sameValues(a, b checkpoint.Tensor) bool {
-	return a.Data.Type == b.Data.Type && bytes.Equal(a.Data.Bytes, b.Data.Bytes)
 }

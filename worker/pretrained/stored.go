@@ -23,6 +23,7 @@ type stored struct {
 	added   map[string]bool              // the tensor comes from the adapters
 
 	embedding family.Embedding
+	snapshot  *weights.Snapshot // nil if the weights are read through their mapping
 }
 
 func (f *File) stored(name func(string) (string, bool)) *stored {
@@ -56,10 +57,17 @@ func (s *stored) put(name string, t checkpoint.Tensor) {
 
 func (s *stored) Shapes() map[string]nn.Shape { return s.shapes }
 
+// CopyInto implements weights.Copier.
+func (s *stored) CopyInto(c *weights.Snapshot) { s.snapshot = c }
+
 func (s *stored) Read(name string, to []float32) {
 	set := s.file.weights
 	if s.added[name] {
 		set = s.file.adapter.weights
+	}
+	if s.snapshot != nil {
+		s.snapshot.Read(set, s.tensors[name].Name, to)
+		return
 	}
 	set.Read(s.tensors[name].Name, to)
 }
@@ -73,12 +81,31 @@ func (s *stored) Share(name string) (x []float32, half bool, err error) {
 		s.Read(name, x)
 		return x, false, nil
 	}
-	set, err := s.file.shared(s.half)
+	v, err := s.converted(s.tensors[name].Name)
 	if err != nil {
 		return nil, false, err
 	}
-	t, _ := set.Tensor(s.tensors[name].Name)
-	return kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: t.Data.Bytes}), t.Data.Type == kernels.BFloat16, nil
+	return kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: v.Bytes}), v.Type == kernels.BFloat16, nil
+}
+
+// converted returns the file's tensor with the given stored name, in the type that the network computes with.
+func (s *stored) converted(name string) (kernels.Vector, error) {
+	if s.snapshot != nil {
+		return s.snapshot.Tensor(s.file.weights, name, matrixType(s.half))
+	}
+	set, err := s.file.shared(s.half)
+	if err != nil {
+		return kernels.Vector{}, err
+	}
+	t, _ := set.Tensor(name)
+	return t.Data, nil
+}
+
+func matrixType(half bool) kernels.Type {
+	if half {
+		return kernels.BFloat16
+	}
+	return kernels.Float32
 }
 
 func (s *stored) Digest() (string, error) {
@@ -108,11 +135,7 @@ func (f *File) shared(half bool) (*weights.Set, error) {
 	if set := f.converted[half]; set != nil {
 		return set, nil
 	}
-	as := kernels.Float32
-	if half {
-		as = kernels.BFloat16
-	}
-	set, err := f.weights.As(as, "")
+	set, err := f.weights.As(matrixType(half), "")
 	if err != nil {
 		return nil, err
 	}

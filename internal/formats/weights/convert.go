@@ -2,6 +2,7 @@ package weights
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -46,10 +47,7 @@ func (s *Set) As(t kernels.Type, cacheDir string) (*Set, error) {
 	)
 	for _, name := range s.Names() {
 		x := s.tensors[name]
-		want := kernels.Float32
-		if len(x.Shape) == 2 && x.Shape[1]%2 == 0 {
-			want = t
-		}
+		want := x.typeAs(t)
 		if isFloat(x.Data.Type) && (x.Data.Type != want || x.begin%4 != 0) {
 			p := pending{checkpoint.Place{Name: name, Type: want, Shape: x.Shape}, x.convert(want)}
 			changed, size = append(changed, p), size+p.bytes()
@@ -76,14 +74,31 @@ func (s *Set) As(t kernels.Type, cacheDir string) (*Set, error) {
 	return out, nil
 }
 
-// convert returns a function that writes the tensor in another type.
+// typeAs returns t if the tensor is a matrix, and float32 otherwise.
+func (x tensor) typeAs(t kernels.Type) kernels.Type {
+	if len(x.Shape) == 2 && x.Shape[1]%2 == 0 {
+		return t
+	}
+	return kernels.Float32
+}
+
+// reader returns a reader of the tensor's bytes that doesn't touch the mapping.
+func (x tensor) reader() io.ReaderAt {
+	if x.file == nil {
+		return bytes.NewReader(x.Data.Bytes)
+	}
+	return io.NewSectionReader(x.file, x.begin, int64(len(x.Data.Bytes)))
+}
+
+// convert returns a function that writes the tensor in another type. The function fails if the tensor's file has
+// changed, because the result could then mix two models.
 func (x tensor) convert(to kernels.Type) func(*encoder) error {
 	return func(e *encoder) error {
-		var from io.ReaderAt = bytes.NewReader(x.Data.Bytes)
+		err := e.copy(to, x.Data.Type, x.reader(), x.Data.Len())
 		if x.file != nil {
-			from = io.NewSectionReader(x.file, x.begin, int64(len(x.Data.Bytes)))
+			err = cmp.Or(x.file.checkUnchanged(), err)
 		}
-		return e.copy(to, x.Data.Type, from, x.Data.Len())
+		return err
 	}
 }
 

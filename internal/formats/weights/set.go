@@ -1,10 +1,11 @@
 // Package weights reads and writes model weights in the layout of transformers: one safetensors file, or several
-// with an index. Files are mapped read-only, so the ranks of a host share one copy. Pickle files are never read,
-// because loading one can execute code.
+// with an index. Files are mapped read-only, so the ranks of a host share one copy. A server copies them into a
+// Snapshot instead. Pickle files are never read, because loading one can execute code.
 package weights
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -121,6 +122,15 @@ func (f *file) tensor(p checkpoint.Place) tensor {
 	return tensor{checkpoint.Tensor{Name: p.Name, Shape: p.Shape, Data: data}, f, int64(p.Begin)}
 }
 
+// checkUnchanged returns an error if the file was written after it was opened. Renaming or removing it is harmless.
+func (f *file) checkUnchanged() error {
+	now, err := f.Stat()
+	if err == nil && (now.Size() != f.info.Size() || !now.ModTime().Equal(f.info.ModTime())) {
+		err = fmt.Errorf("%s changed while the model was loading: try again when the file is complete", f.Name())
+	}
+	return err
+}
+
 func (f *file) close() error {
 	if f.File != nil {
 		f.Close()
@@ -145,6 +155,25 @@ func (s *Set) Read(name string, to []float32) {
 	if t.file != nil {
 		t.file.mapped.Forget(int(t.begin), int(t.begin)+len(t.Data.Bytes))
 	}
+}
+
+// Equal reports whether two named tensors have the same type and values.
+func (s *Set) Equal(a, b string) (bool, error) {
+	x, y := s.tensors[a], s.tensors[b]
+	size := len(x.Data.Bytes)
+	if x.Data.Type != y.Data.Type || size != len(y.Data.Bytes) {
+		return false, nil
+	}
+	left, right := make([]byte, piece), make([]byte, piece)
+	for at := 0; at < size; at += piece {
+		n := min(piece, size-at)
+		_, errLeft := x.reader().ReadAt(left[:n], int64(at))
+		_, errRight := y.reader().ReadAt(right[:n], int64(at))
+		if err := cmp.Or(errLeft, errRight); err != nil || !bytes.Equal(left[:n], right[:n]) {
+			return false, err
+		}
+	}
+	return true, nil
 }
 
 // Close unmaps the files. A set returned by As must be closed separately, and needs the original set to stay open

@@ -286,3 +286,22 @@ func TestDigestIsRemembered(t *testing.T) {
 		t.Errorf("a file of the hub's cache that has changed: %v", err)
 	}
 }
+
+func TestSnapshotsShareEqualTensors(t *testing.T) {
+	dir := t.TempDir()
+	must(t, Write(dir, three()))
+	var first, second Snapshot
+	x, err := first.Tensor(open(t, dir), "b", kernels.BFloat16)
+	must(t, err)
+	y, err := second.Tensor(open(t, dir), "b", kernels.BFloat16)
+	must(t, err)
+	if &x.Bytes[0] != &y.Bytes[0] {
+		t.Error("two snapshots of one tensor have a copy each")
+	}
+	first.Close()
+	checkRamp(t, &Set{tensors: map[string]tensor{"b": {Tensor: checkpoint.Tensor{Data: y}}}}, "b", kernels.BFloat16)
+	second.Close()
+	if len(blocks.open) > 0 {
+		t.Errorf("%d blocks outlive their snapshots", len(blocks.open))
+	}
+}

@@ -26,7 +26,7 @@ type textModels struct {
 }
 
 func (w *textModels) close() {
-	for _, c := range slices.Backward(w.open) { // close each model before its file
+	for _, c := range w.open {
 		c.Close()
 	}
 }
@@ -77,7 +77,7 @@ func (o *serveFlags) openTextModel(ctx context.Context, w *textModels, arg, name
 	if err != nil {
 		return err
 	}
-	w.open = append(w.open, file)
+	defer file.Close() // the model copies what it needs
 	chats, err := newChatEncoder(file)
 	if err != nil && !errors.Is(err, chat.ErrNone) {
 		return fmt.Errorf("%s: %w", arg, err)

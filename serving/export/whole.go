@@ -8,13 +8,19 @@ import (
 
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/nn"
+	"github.com/gorun-ml/gorun/worker/op"
 )
 
 // Whole exports a layer that was imported from an ONNX file, by copying its graph unchanged. The argument piece
 // must be that graph, as an *onnx.Model. The graph's inputs begin with those of the original file, and operands[0],
 // the layer's input, stands for all of these. Each further operand is connected to one of the graph's remaining
 // inputs, in order.
+//
+// The piece may also be op.Copy, for a layer that changes only gradients.
 func (w *writer) Whole(piece any, operands []nn.Value) (any, error) {
+	if piece == (op.Copy{}) {
+		return operands[0].Of, nil
+	}
 	m, ok := piece.(*onnx.Model)
 	if !ok {
 		return nil, fmt.Errorf("a layer of type %T cannot be exported to ONNX", piece)

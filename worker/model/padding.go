@@ -129,7 +129,7 @@ func (a *analysis) trim(n *node) bool {
 	mode, ok := packing.AllTokens, true
 	switch o := n.op.(type) {
 	case op.Linear, op.LayerNorm, op.RMSNorm, op.Rotary, op.Softmax, op.EmbeddingPart, op.Enter, op.Leave,
-		op.ReLU, op.GELU, op.SiLU, op.Tanh, op.Sigmoid, op.Pointwise, op.Pairwise, op.Mul, op.Scale, op.Copy:
+		op.ReLU, op.ReLUGradient, op.GELU, op.SiLU, op.Tanh, op.Sigmoid, op.Pointwise, op.Pairwise, op.Mul, op.Scale, op.Copy:
 	case op.Embedding:
 		ok = !o.Sparse // a sparse gradient has a fixed number of entries
 	case op.Add:

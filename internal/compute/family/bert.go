@@ -66,7 +66,7 @@ func (m *bert) describe(d *Description, t Task, _ Traits) (string, error) {
 func (m *bert) body(b *nn.Builder, ids nn.Value, padding Padding, separator int) nn.Value {
 	text := padding.mask(b, ids)
 	x := b.Apply("bert.embeddings", nn.Func(func(b *nn.Builder, ids nn.Value) nn.Value {
-		x := b.Apply("word_embeddings", table(m.Vocabulary, m.Width), ids)
+		x := b.Apply("word_embeddings", m.paddedTable(m.Width), ids)
 		x = add(b, x, b.Apply("token_type_embeddings", table(m.Types, m.Width), m.tokenTypes(b, ids, text, separator)))
 		x = add(b, x, b.Apply("position_embeddings", table(m.Places, m.Width), b.Places(ids.Shape[1])))
 		return drop(b, "dropout", m.Dropout, m.norm(b, "LayerNorm", x))

@@ -74,7 +74,7 @@ func (m *distilbert) describe(d *Description, t Task, _ Traits) (string, error) 
 func (m *distilbert) body(b *nn.Builder, e encoder, ids nn.Value, padding Padding) nn.Value {
 	text := padding.mask(b, ids)
 	x := b.Apply("distilbert.embeddings", nn.Func(func(b *nn.Builder, ids nn.Value) nn.Value {
-		x := b.Apply("word_embeddings", table(m.Vocabulary, m.Width), ids)
+		x := b.Apply("word_embeddings", m.paddedTable(m.Width), ids)
 		x = add(b, x, b.Apply("position_embeddings", table(m.Places, m.Width), b.Places(ids.Shape[1])))
 		return drop(b, "dropout", m.Dropout, e.norm(b, "LayerNorm", x))
 	}), ids)

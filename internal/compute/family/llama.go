@@ -127,7 +127,7 @@ func (l *llama) describe(d *Description, t Task, traits Traits) (string, error) 
 func (l *llama) body(b *nn.Builder, ids nn.Value) nn.Value {
 	norm, places := nn.RMSNorm{Eps: l.Eps}, b.Places(ids.Shape[1])
 	gated := nn.SwiGLU{Hidden: l.Hidden, Bias: l.GateBias && l.kind == "Llama", Gate: activations[l.Activation]}
-	x := b.Apply("embed_tokens", table(l.Vocabulary, l.Width), ids)
+	x := b.Apply("embed_tokens", l.paddedTable(l.Width), ids)
 	x = stack(b, "layers", l.Layers, x, func(b *nn.Builder, i int, x nn.Value) nn.Value {
 		x = add(b, l.attend(b, b.Apply("input_layernorm", norm, x), places, l.windows[i]), x)
 		return add(b, b.Apply("mlp", gated, b.Apply("post_attention_layernorm", norm, x)), x)

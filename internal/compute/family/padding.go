@@ -30,3 +30,28 @@ func (p Padding) mask(b *nn.Builder, ids nn.Value) nn.Value {
 	}
 	return b.Op(op.Mul{}, text, reached(false))
 }
+
+// paddedTable returns the token embedding, with pad_token_id as PyTorch's padding_idx: a lookup of that token gives
+// its row no gradient. A negative ID counts from the end of the vocabulary.
+func (s tokens) paddedTable(width int) nn.Layer {
+	lookup := table(s.Vocabulary, width)
+	if s.Pad == nil {
+		return lookup
+	}
+	row := *s.Pad
+	if row < 0 {
+		row += s.Vocabulary
+	}
+	return nn.Func(func(b *nn.Builder, ids nn.Value) nn.Value {
+		x := lookup.Apply(b, ids)
+		if b.Frozen("weight") {
+			return x
+		}
+		if y, exported := b.Whole(op.Copy{}, x.Shape, x); exported { // the rest changes only the gradient
+			return y
+		}
+		pad := b.Op(op.Broadcast{To: op.DimsOf(x.Shape...)}, reshape(b, compare(b, ids, "==", row), 0, 0, 1))
+		detached := b.Op(op.ReLUGradient{}, pad, x) // x where pad is 1; the operator has no gradient itself
+		return add(b, b.Op(op.Mul{}, x, compare(b, pad, "==", 0)), detached)
+	})
+}

@@ -66,3 +66,40 @@ func TestPaddingIsSkipped(t *testing.T) {
 		}
 	}
 }
+
+// As in transformers, only GPT-2 has no padding_idx.
+func TestLookupGivesPadRowNoGradient(t *testing.T) {
+	const pad = 5
+	for _, name := range []string{"gpt2-classifier", "llama-classifier", "bert-classifier", "distilbert-classifier", "bert", "mistral", "qwen2", "qwen3"} {
+		// gradient returns the logits and the table's gradient for a batch that has the token pad within a text.
+		gradient := func(changes string) (logits, table []float32, width int) {
+			m := load(name, changes)
+			ids := kernels.As[float32](m.Inputs()[0].Data)
+			for i := range ids {
+				ids[i] = float32(pad + (i%length+1)%7)
+			}
+			logits = m.logits()
+			must(m.Backward(func(i int, grad []float32) {
+				if i == 0 {
+					table = slices.Clone(grad)
+				}
+			}))
+			return logits, table, m.Params()[0].Shape[1]
+		}
+		wantLogits, want, width := gradient(`{"pad_token_id": 4}`) // a token that the batch lacks
+		logits, got, _ := gradient(`{"pad_token_id": 5}`)
+		if !slices.Equal(logits, wantLogits) {
+			t.Errorf("%s: the pad token changes the logits", name)
+		}
+		row, trained := got[pad*width:][:width], want[pad*width:][:width]
+		isZero, isSame := slices.Equal(row, make([]float32, width)), slices.Equal(row, trained)
+		embedding := must(family.Read(configOf(name, "{}"))).Embedding()
+		tied := embedding.Tied && !strings.HasSuffix(name, "-classifier")
+		if gpt2 := strings.HasPrefix(name, "gpt2"); isSame != gpt2 || isZero != (!gpt2 && !tied) {
+			t.Errorf("%s, tied %t: the pad row's gradient is %v, and %v for an ordinary token", name, tied, row, trained)
+		}
+		if copy(row, trained); !slices.Equal(got, want) {
+			t.Errorf("%s: the pad token changes the gradient of other rows", name)
+		}
+	}
+}

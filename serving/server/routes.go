@@ -21,6 +21,7 @@ func (s *Server) routes() {
 	for _, model := range []string{"/v2/models/{model}", "/v2/models/{model}/versions/{version}"} {
 		s.route("GET "+model, access.Observe, s.metadata)
 		s.route("GET "+model+"/ready", access.Observe, s.modelReady)
+		s.route("GET "+model+"/config", access.Observe, s.tritonConfig)
 		s.route("GET "+model+"/preprocessing", access.Observe, s.preprocessing)
 		s.route("GET "+model+"/drift", access.Observe, s.showDrift)
 		s.route("POST "+model+"/infer", access.Predict, s.infer)

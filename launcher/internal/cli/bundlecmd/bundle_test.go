@@ -13,6 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/internal/cli"
 	"github.com/gorun-ml/gorun/launcher/internal/cli/modelarg"
 	"github.com/gorun-ml/gorun/launcher/internal/cli/runcmd"
+	"github.com/gorun-ml/gorun/serving/baseline"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/serving/signature"
@@ -156,6 +157,20 @@ func TestDiffCountsUnsharedModules(t *testing.T) {
 	want := "b        v1                      v2\nmodules  1 only in this version  2 only in this version\n"
 	if err != nil || list != want {
 		t.Errorf("%v\n%s\nwant\n%s", err, list, want)
+	}
+}
+
+func TestShowAndDiffEscapeLineBreaks(t *testing.T) {
+	const name = "two\nlines"
+	ports, facts := []bundle.Port{{Name: name}}, []bundle.Fact{{Name: name, From: name, To: name}}
+	d := bundle.Description{
+		Model: name, Inputs: ports, Outputs: ports, Metrics: map[string]float64{name: 1}, Provenance: map[string]string{name: name},
+		Baseline: []baseline.Distribution{{Name: name}},
+	}
+	var text strings.Builder
+	err := errors.Join(showBundle(&text, d), showDifference(&text, bundle.Difference{From: d, To: d, Provenance: facts, Columns: facts}))
+	if err != nil || strings.Contains(text.String(), "\nlines") || !strings.Contains(text.String(), `"two\nlines"`) {
+		t.Errorf("%v\n%s\nwant every name on one line", err, &text)
 	}
 }
 

@@ -60,19 +60,19 @@ func showDifference(w io.Writer, d bundle.Difference) error {
 		return err
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(t, "\t%s, version %d\t%s, version %d\n", d.From.Model, d.From.Version, d.To.Model, d.To.Version)
+	fmt.Fprintf(t, "\t%s, version %d\t%s, version %d\n", escapeCell(d.From.Model), d.From.Version, escapeCell(d.To.Model), d.To.Version)
 	if d.Graph {
 		fmt.Fprintf(t, "graph\t%s\tchanged, %s\n", modelSize(d.From), modelSize(d.To))
 	}
 	for _, f := range d.Columns {
-		fmt.Fprintf(t, "column %q\t%s\t%s\n", f.Name, cmp.Or(f.From, "-"), cmp.Or(f.To, "-"))
+		fmt.Fprintf(t, "column %q\t%s\t%s\n", f.Name, escapeCell(cmp.Or(f.From, "-")), escapeCell(cmp.Or(f.To, "-")))
 	}
 	for _, c := range d.Weights {
 		if c.Why != "" {
-			fmt.Fprintf(t, "%s\t\t%s\n", c.Name, c.Why)
+			fmt.Fprintf(t, "%s\t\t%s\n", escapeCell(c.Name), escapeCell(c.Why))
 			continue
 		}
-		fmt.Fprintf(t, "%s\tnorm %.3g\tmoved by %.3g, largest change %.3g\n", c.Name, c.Norm, c.Distance, c.Most)
+		fmt.Fprintf(t, "%s\tnorm %.3g\tmoved by %.3g, largest change %.3g\n", escapeCell(c.Name), c.Norm, c.Distance, c.Most)
 	}
 	number := func(x *float64) string {
 		if x == nil {
@@ -81,7 +81,7 @@ func showDifference(w io.Writer, d bundle.Difference) error {
 		return fmt.Sprint(*x)
 	}
 	for _, m := range d.Metrics {
-		fmt.Fprintf(t, "%s\t%s\t%s\n", m.Name, number(m.From), number(m.To))
+		fmt.Fprintf(t, "%s\t%s\t%s\n", escapeCell(m.Name), number(m.From), number(m.To))
 	}
 	before := make(map[string]baseline.Distribution)
 	for _, b := range d.From.Baseline {
@@ -89,10 +89,12 @@ func showDifference(w io.Writer, d bundle.Difference) error {
 	}
 	for _, b := range d.To.Baseline {
 		if was, ok := before[b.Name]; ok && math.Abs(b.Shift(was)) >= minShift {
-			fmt.Fprintf(t, "%s\t%s\t%s\n", b.Name, formatDistribution(was), formatDistribution(b))
+			fmt.Fprintf(t, "%s\t%s\t%s\n", escapeCell(b.Name), formatDistribution(was), formatDistribution(b))
 		}
 	}
-	fact := func(f bundle.Fact) { fmt.Fprintf(t, "%s\t%s\t%s\n", f.Name, cmp.Or(f.From, "-"), cmp.Or(f.To, "-")) }
+	fact := func(f bundle.Fact) {
+		fmt.Fprintf(t, "%s\t%s\t%s\n", escapeCell(f.Name), escapeCell(cmp.Or(f.From, "-")), escapeCell(cmp.Or(f.To, "-")))
+	}
 	for _, f := range d.Provenance {
 		fact(f)
 	}

@@ -49,27 +49,27 @@ the metrics were measured, and its provenance.`,
 
 func showBundle(w io.Writer, d bundle.Description) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(t, "model\t%s, version %d\n", d.Model, d.Version)
+	fmt.Fprintf(t, "model\t%s, version %d\n", escapeCell(d.Model), d.Version)
 	fmt.Fprintf(t, "size\t%s, %s\n", bytesize.Decimal(d.Bytes, bytesize.ThreeDigits), modelSize(d))
 	for _, p := range d.Inputs {
-		fmt.Fprintf(t, "input\t%v\n", p)
+		fmt.Fprintf(t, "input\t%s\n", escapeCell(p.String()))
 	}
 	showColumns(t, d.Preprocessing)
 	for _, p := range d.Outputs {
-		fmt.Fprintf(t, "output\t%v\n", p)
+		fmt.Fprintf(t, "output\t%s\n", escapeCell(p.String()))
 	}
 	if p := d.Preprocessing; p != nil && len(p.Labels) > 0 {
 		fmt.Fprintf(t, "labels\t%d: %q … %q\n", len(p.Labels), p.Labels[0], p.Labels[len(p.Labels)-1])
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.Metrics)) {
-		fmt.Fprintf(t, "%s\t%v\n", name, d.Metrics[name])
+		fmt.Fprintf(t, "%s\t%v\n", escapeCell(name), d.Metrics[name])
 	}
 	for _, b := range d.Baseline {
 		fmt.Fprintf(t, "%s\t%s, quartiles %.3g to %.3g, range %.3g to %.3g\n",
-			b.Name, formatDistribution(b), b.Quantiles.P25, b.Quantiles.P75, b.Quantiles.Least, b.Quantiles.Most)
+			escapeCell(b.Name), formatDistribution(b), b.Quantiles.P25, b.Quantiles.P75, b.Quantiles.Least, b.Quantiles.Most)
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.Provenance)) {
-		fmt.Fprintf(t, "%s\t%s\n", name, d.Provenance[name])
+		fmt.Fprintf(t, "%s\t%s\n", escapeCell(name), escapeCell(d.Provenance[name]))
 	}
 	if len(d.Modules) > 0 {
 		fmt.Fprintf(t, "modules\t%d Go modules, listed in sbom.cdx.json\n", len(d.Modules))
@@ -113,7 +113,7 @@ func showColumns(w io.Writer, p *bundle.Preprocessing) {
 			if list := p.Table.Categories[p.Column(at)]; len(list) > 0 {
 				holds = fmt.Sprintf("%d categories, %.40q … %.40q", len(list), list[0], list[len(list)-1])
 			}
-			fmt.Fprintf(w, "column\t%q: %s\n", p.Column(at), holds)
+			fmt.Fprintf(w, "column\t%q: %s\n", p.Column(at), escapeCell(holds))
 		}
 	}
 	if p.Table.Target != "" {

@@ -11,7 +11,7 @@ import (
 func EventLine(e control.Event) string {
 	switch e.Event {
 	case control.EventGeneration:
-		return fmt.Sprintf("generation %d of %s: %s", e.Generation, words.Plural(e.Size, "rank"), e.Detail)
+		return fmt.Sprintf("generation %d with %s: %s", e.Generation, words.Plural(e.Size, "rank"), e.Detail)
 	case control.EventHostLost:
 		return fmt.Sprintf("host %s was lost: %s", e.Host, e.Detail)
 	case control.EventSaved:

@@ -30,8 +30,8 @@ func TestAccount(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"   +12.000 s  generation 2 of 3 ranks:  (2.000 s after the loss)\n   +12.250 s  training again after 2.250 s, step 10\n   +14.000 s  2 checkpoints saved, the newest at step 20: b\n",
-		"generation 3 of 4 ranks: \n3 generations · 30 steps · 2 checkpoints · asked to resize 1 time · 10 steps not saved · 1 rank lost · 1 host lost, 2.250 s until training resumed",
+		"   +12.000 s  generation 2 with 3 ranks:  (2.000 s after the loss)\n   +12.250 s  training again after 2.250 s, step 10\n   +14.000 s  2 checkpoints saved, the newest at step 20: b\n",
+		"generation 3 with 4 ranks: \n3 generations · 30 steps · 2 checkpoints · asked to resize 1 time · 10 steps not saved · 1 rank lost · 1 host lost, 2.250 s until training resumed",
 		"\nended with status 75 after 1 min 30 s: why\n",
 	} {
 		if !strings.Contains(b.String(), want) {

@@ -54,6 +54,9 @@ func TestInABrowser(t *testing.T) {
 	b.Until(fmt.Sprintf(`$('verdict').innerText.startsWith('Failed with status 3') && $('verdict').innerText.includes(%q)`, markup))
 	b.Until(`document.title === 'train.go · failed · gorun' && $('trouble').hidden && !document.querySelector('img') && !document.body.innerHTML.includes('NaN')`)
 	b.Shoot("failed")
+	b.Until(`$('events').innerText.includes('generation 1 with 4 ranks')`)
+	b.Resize(360, 500) // the small plots are out of view
+	b.Until(`innerWidth === 360 && [...document.querySelectorAll('.plot svg')].every((svg) => svg.getBBox().width <= svg.clientWidth)`)
 	b.Resize(360, 1600)
 	b.Until(`document.documentElement.scrollWidth <= 360`)
 	b.Shoot("phone")

@@ -42,6 +42,7 @@ function range(points, log) {
 export class Chart {
 	points = []
 	pointer = null // mouse position, from the left edge
+	width = 0 // of the last drawing
 
 	// view is shared by all charts: { byTime, log, steps, seconds, generations }.
 	constructor(box, name, view) {
@@ -63,7 +64,8 @@ export class Chart {
 
 	draw() {
 		const { width, height, top: above, bottom: below } = this.svg.getBoundingClientRect()
-		if (below < 0 || above > innerHeight) return // drawn when scrolled into view
+		if ((below < 0 || above > innerHeight) && width === this.width) return // drawn when scrolled into view
+		this.width = width
 		const { byTime } = this.view, points = this.points
 		if (points.length === 0) {
 			this.svg.replaceChildren(shape('text', { x: width / 2, y: height / 2, 'text-anchor': 'middle' }, `no ${this.name} so far`))

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/kernels"
 )
 
@@ -51,6 +52,7 @@ func (c *Snapshot) Tensor(s *Set, name string, t kernels.Type) (kernels.Vector, 
 	if err != nil {
 		return kernels.Vector{}, fmt.Errorf("no memory for the tensor %q: %w: use a smaller model or weight type", name, err)
 	}
+	ram.UseHugePages(data)
 	c.read(x, kernels.Vector{Type: t, Bytes: data})
 	b := share(data)
 	c.blocks = append(c.blocks, b)

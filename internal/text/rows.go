@@ -127,7 +127,10 @@ func (r *Rows) Read() ([]string, error) {
 			}
 			fields = fields[:r.width]
 		}
-		if !calledTotal(fields) {
+		if r.moreBuffered() {
+			return fields, nil
+		}
+		if label, may := MayBeTotals(fields); !may || label < 0 && fields[0] != "" { // the check rereads the file
 			return fields, nil
 		}
 		fields = cloned(fields) // reading ahead refills the buffer that they point into
@@ -136,6 +139,18 @@ func (r *Rows) Read() ([]string, error) {
 		}
 		return fields, err
 	}
+}
+
+// moreBuffered reports whether the read buffer shows that another row with a value follows. It is a cheap way to
+// rule out that a row is the last.
+func (r *Rows) moreBuffered() bool {
+	buffered, _ := r.in.Peek(r.in.Buffered())
+	for _, b := range buffered {
+		if (b-'0' < 10 || (b|0x20)-'a' < 26) && b != r.comma[0] {
+			return true
+		}
+	}
+	return false
 }
 
 // pending is a record that has been read ahead, or the error that ended the reading.
@@ -188,7 +203,7 @@ func (r *Rows) checkTotals(last []string) error {
 	if err != nil {
 		return err
 	}
-	var totals Totals
+	totals := NewTotals(last)
 	for previous := []string(nil); ; {
 		fields, err := again.read()
 		if err != nil { // the end, or a malformed row, which its own reader reports
@@ -199,10 +214,14 @@ func (r *Rows) checkTotals(last []string) error {
 			previous = cloned(fields)
 		}
 	}
-	if err := totals.Check(last); err != nil {
-		return &ParseError{Line: r.Line(0), Err: err}
+	if !totals.Found() {
+		return nil
 	}
-	return nil
+	what := "the sums of the columns"
+	if totals.label >= 0 {
+		what = last[totals.label]
+	}
+	return &ParseError{Line: r.Line(0), Err: fmt.Errorf("has totals (%s), not data: remove it", what)}
 }
 
 // blank reports whether all fields of a row are empty. A line with only a quoted empty string ("") is not blank: it

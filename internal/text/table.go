@@ -16,6 +16,8 @@ type Table struct {
 	Above int  `json:"above,omitempty"` // bytes of text above the table: a title, or sep=; for Excel
 	Lines int  `json:"lines,omitempty"` // number of lines in Above
 	Loose bool `json:"loose,omitempty"` // spaces may occur between separators and quotes
+
+	Title string `json:"-"` // first line of the title, if there is one
 }
 
 // separators lists the candidate separators, most reliable first. Commas come last because a table with semicolons
@@ -52,7 +54,11 @@ func SurveyTable(f io.ReadSeeker, encoding string, comma rune) (t Table, err err
 		comma = separator(text)
 	}
 	t.Loose = !unicode.IsSpace(comma) && strings.Contains(text, string(comma)+` "`)
-	t.Above += title(text[t.Above:], comma)
+	hint := t.Above
+	t.Above += heading(text[t.Above:], comma)
+	t.Above += titleBytes(text[t.Above:], comma)
+	t.Title, _, _ = strings.Cut(strings.TrimSpace(text[hint:t.Above]), "\n")
+	t.Title = strings.Clone(strings.Trim(t.Title, string(comma)+"\" \r"))
 	t.Lines = strings.Count(text[:t.Above], "\n")
 	t.Comma = comma
 	if comma == ',' {
@@ -65,10 +71,33 @@ func SurveyTable(f io.ReadSeeker, encoding string, comma rune) (t Table, err err
 // contain commas.
 func (t Table) Commas() bool { return t.Comma == 0 }
 
-// title returns the length in bytes of the title lines above a multi-column table. A title line has text only in
-// its first field. It either has no separators, or is followed by an empty row, or is followed by a row of column
-// names and then a row with numbers.
-func title(text string, comma rune) (above int) {
+// titleBytes returns the length in bytes of the rows that [Title] finds at the start of a CSV text.
+func titleBytes(text string, comma rune) int {
+	r := newReader(strings.NewReader(text), comma)
+	r.ReuseRecord = false
+	var rows [][]string
+	var starts []int
+	for len(rows) < TitleSample {
+		at := int(r.InputOffset())
+		if begin := len(text) - len(strings.TrimLeft(text[at:], "\r\n")); begin > at { // r skips empty lines
+			rows, starts, at = append(rows, nil), append(starts, at), begin
+		}
+		fields, err := r.Read()
+		if err != nil {
+			break
+		}
+		rows, starts = append(rows, fields), append(starts, at)
+	}
+	if n := Title(rows); n > 0 {
+		return starts[n]
+	}
+	return 0
+}
+
+// heading returns the length in bytes of the headings and comments above a multi-column table. Such a line has text
+// only in its first field. It either has no separators, or is followed by an empty row, or is followed by a row of
+// column names and then a row with numbers.
+func heading(text string, comma rune) (above int) {
 	r := newReader(strings.NewReader(text), comma)
 	next := func() (fields []string, filled int) {
 		fields, err := r.Read()

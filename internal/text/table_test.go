@@ -72,6 +72,8 @@ func TestTables(t *testing.T) {
 		"a title and an empty line": "Cities of 2024\n\n" + clean,
 		"a title in a spreadsheet":  "Cities of 2024,\n,\n" + clean,
 		"comments":                  "# exported\n# from Bonn\n" + clean,
+		"a title of two cells":      "Exported:,2024-01-31\n\n" + clean,
+		"a heading and a label":     "Cities,\nAuthor:,Ann\n" + clean,
 		"a hint for Excel":          "sep=;\n\n" + "city;people\nKöln;1.5\nBonn, am Rhein;2\n",
 	} {
 		if got, err := read(file); err != nil || got != moved {
@@ -79,21 +81,26 @@ func TestTables(t *testing.T) {
 		}
 	}
 	for file, want := range map[string]string{
-		"x\n1\n\"\"\n \n3\n":               `["x"] 2 "1" 3 "" 5 "3"`, // quotes alone are a missing value
-		",a\n0,5\n":                        `["" "a"] 2 "0" "5"`,
-		"x;y\n1,5;2,5\n3,5;4,5\n":          `["x" "y"] 2 "1,5" "2,5" 3 "3,5" "4,5"`,
-		"a,b\n1,2,3\n":                     "line 2 has 3 fields, want 2",
-		"a,b,c\nx,y,2\nx,z,3\nTotal,,4\n":  "line 4 has totals (Total), not data: remove it",
-		"a,2020\nx,1\ny,2\nSumme,3\n,\n\n": "line 4 has totals (Summe), not data: remove it",
-		"a,b\nx,30\ny,20\nTotal,45\n":      `["a" "b"] 2 "x" "30" 3 "y" "20" 4 "Total" "45"`,
-		"a,b\nTotal,1\nx,2\nTotal,3\n":     `["a" "b"] 2 "Total" "1" 3 "x" "2" 4 "Total" "3"`,
-		"a,b,c\nx,1,y\ntotal,1,z\n":        `["a" "b" "c"] 2 "x" "1" "y" 3 "total" "1" "z"`,
-		"a,b\nTotal,2\nx,3\n":              `["a" "b"] 2 "Total" "2" 3 "x" "3"`,
-		"a,b\n1,2\n\n3\n":                  "line 4 has 1 fields, want 2",
-		"a,b\n1,\"2\n":                     `line 2, character 6: extraneous or missing " in quoted-field`,
-		"name,,\nAnn,5,3\nBo,1,2\n":        "line 2 has 3 fields, want 1",
-		"name,,\nAnn,x,y\nBo,z,w\n":        "line 2 has 3 fields, want 1",
-		"Report;;\na;b;c\n1;2;3\n":         `["a" "b" "c"] 3 "1" "2" "3"`,
+		"x\n1\n\"\"\n \n3\n":                     `["x"] 2 "1" 3 "" 5 "3"`, // quotes alone are a missing value
+		",a\n0,5\n":                              `["" "a"] 2 "0" "5"`,
+		"x;y\n1,5;2,5\n3,5;4,5\n":                `["x" "y"] 2 "1,5" "2,5" 3 "3,5" "4,5"`,
+		"a,b\n1,2,3\n":                           "line 2 has 3 fields, want 2",
+		"a,b,c\nx,y,2\nx,z,3\nTotal,,4\n":        "line 4 has totals (Total), not data: remove it",
+		"a,2020\nx,1\ny,2\nSumme,3\n,\n\n":       "line 4 has totals (Summe), not data: remove it",
+		"a,b\nx,30\ny,20\nTotal,45\n":            `["a" "b"] 2 "x" "30" 3 "y" "20" 4 "Total" "45"`,
+		"a,b\nTotal,1\nx,2\nTotal,3\n":           `["a" "b"] 2 "Total" "1" 3 "x" "2" 4 "Total" "3"`,
+		"a,b,c\nx,1,y\ntotal,1,z\n":              `["a" "b" "c"] 2 "x" "1" "y" 3 "total" "1" "z"`,
+		"a,b,c\n1,x,$2\n2,y,$3\n,Total:,$5\n":    "line 4 has totals (Total:), not data: remove it",
+		"a,b\nx,2\ny,3\nTotal sales,5\n":         "line 4 has totals (Total sales), not data: remove it",
+		"a,b,c\nx,1,4\ny,2,5\nz,3,6\n,6,15\n":    "line 5 has totals (the sums of the columns), not data: remove it",
+		"a,b\nx,1\ny,2\n,3\n":                    `["a" "b"] 2 "x" "1" 3 "y" "2" 4 "" "3"`,
+		"a,b,c\nx,1,p\ny,2,q\nTotal Recall,7,\n": `["a" "b" "c"] 2 "x" "1" "p" 3 "y" "2" "q" 4 "Total Recall" "7" ""`,
+		"a,b\nTotal,2\nx,3\n":                    `["a" "b"] 2 "Total" "2" 3 "x" "3"`,
+		"a,b\n1,2\n\n3\n":                        "line 4 has 1 fields, want 2",
+		"a,b\n1,\"2\n":                           `line 2, character 6: extraneous or missing " in quoted-field`,
+		"name,,\nAnn,5,3\nBo,1,2\n":              "line 2 has 3 fields, want 1",
+		"name,,\nAnn,x,y\nBo,z,w\n":              "line 2 has 3 fields, want 1",
+		"Report;;\na;b;c\n1;2;3\n":               `["a" "b" "c"] 3 "1" "2" "3"`,
 		// Separators within texts say nothing, on however many lines.
 		"id;text\n7;\"Hi,\nyes,\nok,\nbye\"\n": `["id" "text"] 2 "7" "Hi,\nyes,\nok,\nbye"`,
 		"id,text\n7,\"a;b\nc;d\ne;f\"\n8,g\n":  `["id" "text"] 2 "7" "a;b\nc;d\ne;f" 5 "8" "g"`,

@@ -33,7 +33,9 @@ type file struct {
 	size  int64
 	stamp string // changes if the file is replaced or may have been modified
 
-	listed tablefile.File
+	listed  tablefile.File
+	percent func(column string, mixed bool) bool // see tablefile.Options.Percent
+	notes   []string                             // what the plain copy omits
 
 	once sync.Once
 	header
@@ -116,7 +118,26 @@ const headBytes = 128 << 10
 func (f *file) open(o *Options) (*tablefile.Reader, error) {
 	at := f.listed
 	at.Path = f.path
-	return tablefile.Open(at, tablefile.Options{Encoding: "utf-8", Comma: o.Comma, Names: o.Names, Outer: o.Like != nil})
+	return tablefile.Open(at, tablefile.Options{Encoding: "utf-8", Comma: o.Comma, Names: o.Names, Outer: o.Like != nil, Percent: f.percent})
+}
+
+// percent reports whether a workbook's percentages in the named column are read as shown (45%) and not as stored
+// (0.45). Training reads them as it would read the sheet's CSV export, unless the column has other numbers too
+// (mixed). Validation follows training.
+func (o *Options) percent(column string, mixed bool) bool {
+	if o.Like == nil {
+		return !mixed
+	}
+	columns := o.Like.columns
+	if o.Like.target != nil {
+		columns = append(slices.Clip(columns), *o.Like.target)
+	}
+	for _, c := range columns {
+		if text.Fold(c.Name) == text.Fold(column) {
+			return tablefile.InPercent(c.Spelling.Unit, c.Categories)
+		}
+	}
+	return !mixed
 }
 
 // workbook reports whether the original file is an Excel workbook (xlsx). Such a file is read from a JSON Lines

@@ -150,6 +150,11 @@ func TestNumbersStoredAsTextGetANote(t *testing.T) {
 		{Name: "price", Verbatim: true, Categories: []string{"1", "2.50"}},
 		{Name: "version", Verbatim: true, Categories: []string{"1.2", "1.2.3"}},
 	})
+	for _, price := range []string{"$4.99", "4,99", "5 €", "1,200"} {
+		if numbersAsText([]field{{Verbatim: true, Categories: []string{"3", "n/a", "free", price}}}) == nil {
+			t.Errorf("categories such as %s get no note", price)
+		}
+	}
 	if len(notes) != 1 || !strings.Contains(notes[0], `"price" has categories such as "2.50"`) {
 		t.Errorf("the notes are %q, want one about price", notes)
 	}

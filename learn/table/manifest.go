@@ -21,6 +21,7 @@ type manifest struct {
 	Ranges   []byte   // for each feature and the target: missing count, minimum and maximum, in 16 bytes
 	LeftOut  []string `json:",omitempty"` // names of the dropped columns
 	Skipped  int      `json:",omitempty"` // number of rows skipped for a missing target
+	Percent  bool     `json:",omitempty"` // the copies of workbooks may have percentages as text; see Options.percent
 }
 
 // found records the result of parsing one piece (a range of rows) of an input file: the sizes of its blocks and the

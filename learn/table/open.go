@@ -112,7 +112,7 @@ func (src *source) inspect(s *worker.Session, c *cache) (m *manifest, sc *schema
 			if plain, err := f.isPlain(counted.spans[i], src.o); err != nil {
 				return f.fail(err)
 			} else if !plain {
-				m.Copied = append(m.Copied, i)
+				m.Copied, m.Percent = append(m.Copied, i), m.Percent || f.workbook()
 			}
 		}
 		if err := src.copy(s, c, m); err != nil {
@@ -141,7 +141,7 @@ func (src *source) copy(s *worker.Session, c *cache, m *manifest) error {
 		if f.size > 100e6 {
 			s.Log("unpacking %s", f.name)
 		}
-		if err := f.makePlain(c, m.Sums[i], m.Encoding, src.o); err != nil {
+		if err := f.makePlain(c, m.Sums[i], m, src.o); err != nil {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
@@ -44,8 +45,14 @@ func wholeRunes(b []byte) []byte {
 
 // makePlain points f at a decompressed UTF-8 copy in the cache, which one rank per host writes. sum is the digest
 // of f's content.
-func (f *file) makePlain(c *cache, sum, encoding string, o *Options) error {
-	path := filepath.Join(c.dir, "plain-"+digest(sum, encoding, f.listed.Sheet, o.Names))
+func (f *file) makePlain(c *cache, sum string, m *manifest, o *Options) error {
+	like := ""
+	if m.Percent {
+		if f.percent = o.percent; o.Like != nil {
+			like = o.Like.id
+		}
+	}
+	path := filepath.Join(c.dir, "plain-"+digest(sum, m.Encoding, f.listed.Sheet, o.Names, m.Percent, like))
 	unlock, err := disk.Lock(context.Background(), path+".lock", nil)
 	if err != nil {
 		return c.failed(err)
@@ -53,7 +60,7 @@ func (f *file) makePlain(c *cache, sum, encoding string, o *Options) error {
 	defer unlock()
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err = f.convert(path, encoding, o); err == nil {
+		if err = f.convert(path, m.Encoding, o); err == nil {
 			info, err = os.Stat(path)
 		}
 	}
@@ -64,8 +71,15 @@ func (f *file) makePlain(c *cache, sum, encoding string, o *Options) error {
 		return f.fail(err)
 	}
 	f.path, f.size = path, info.Size()
+	if notes, err := os.ReadFile(path + notesSuffix); err == nil {
+		f.notes = strings.Split(string(notes), "\n")
+	}
 	return nil
 }
+
+// notesSuffix names the file beside a plain copy that holds the notes from its conversion, one per line. The rank
+// that prints them may not be the one that wrote the copy.
+const notesSuffix = ".notes"
 
 // convert writes a decompressed UTF-8 copy of the file to path. The copy is created atomically.
 func (f *file) convert(path, encoding string, o *Options) error {
@@ -86,6 +100,11 @@ func (f *file) convert(path, encoding string, o *Options) error {
 		}
 		defer unpacked.Discard()
 		from = unpacked.Name()
+		if notes := r.Notes(nil); notes != nil {
+			if err := os.WriteFile(path+notesSuffix, []byte(strings.Join(notes, "\n")), 0o600); err != nil {
+				return err
+			}
+		}
 	}
 	in, err := os.Open(from)
 	if err != nil {

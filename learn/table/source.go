@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 
 	"github.com/gorun-ml/gorun/internal/formats/tablefile"
+	"github.com/gorun-ml/gorun/internal/text"
 )
 
 // source holds this host's copies of a table's input files, and their division into pieces for parsing.
@@ -69,6 +69,14 @@ func (src *source) choose() (sc *schema, notes []string, err error) {
 	}
 	if first == nil {
 		return nil, nil, src.files[0].fail(errNoRows)
+	}
+	for _, f := range src.files {
+		for _, note := range slices.Concat(f.notes, f.reader.Notes(f.head)) {
+			if len(src.files) > 1 {
+				note = "in " + f.name + ", " + note
+			}
+			notes = append(notes, note)
+		}
 	}
 	if src.skipped != nil {
 		notes = append(notes, tablefile.Skipped(src.skipped))
@@ -235,18 +243,28 @@ func (src *source) closeReaders() {
 	src.parked = nil
 }
 
-// numbersAsText returns a note to the user for each column that a file declares as text, although its values are
-// all numbers and some have a decimal point.
+// numbersAsText returns a note to the user for each column that a file declares as text, although nearly all of
+// its values are numbers, and some have a decimal mark, thousands separators or a unit. Plain integers may be codes.
 func numbersAsText(fields []field) (notes []string) {
-	noNumber := func(s string) bool {
-		_, err := strconv.ParseFloat(s, 64)
-		return err != nil
-	}
 	for _, f := range fields {
-		at := slices.IndexFunc(f.Categories, func(s string) bool { return strings.Contains(s, ".") })
-		if f.Verbatim && at >= 0 && !slices.ContainsFunc(f.Categories, noNumber) {
+		if !f.Verbatim {
+			continue
+		}
+		example, numbers, others := "", 0, 0
+		for _, name := range f.Categories {
+			switch c := text.Parse(name); c.Kind {
+			case text.None:
+			case text.Number:
+				if numbers++; example == "" && (c.Unit != "" || strings.ContainsAny(name, ".,")) {
+					example = name
+				}
+			default:
+				others++
+			}
+		}
+		if example != "" && (others == 0 || few(others, numbers)) {
 			notes = append(notes, fmt.Sprintf("column %q has categories such as %q, because the file stores it as text: "+
-				"if they are numbers, save them as numbers", f.Name, short(f.Categories[at])))
+				"if they are numbers, save them as numbers", f.Name, short(example)))
 		}
 	}
 	return notes

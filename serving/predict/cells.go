@@ -25,7 +25,7 @@ type cells interface {
 // adoptTable sets the plan up to read its input by column name, if the bundle's preprocessing shows that the model
 // was trained on a table.
 func (p *Plan) adoptTable(prepared *bundle.Preprocessing, inputs []serving.Spec) error {
-	p.reader = tabular.For(prepared, inputs)
+	p.reader, p.percent = tabular.For(prepared, inputs), tablefile.PercentFor(prepared, p.Columns)
 	if p.Tabular = p.reader != nil; p.Tabular && len(p.Columns) > 0 {
 		return p.reader.Rename(p.Columns)
 	}

@@ -19,7 +19,7 @@ func (p *Plan) fail(err error) error { return fmt.Errorf("%s: %w", p.Input, err)
 
 // openFile opens the input file f, stores its reader in the plan, and reads its header.
 func (p *Plan) openFile(f tablefile.File, encoding string) (err error) {
-	p.file, err = tablefile.Open(f, tablefile.Options{Encoding: encoding, Names: p.Names, Empty: p.empty, Outer: p.Tabular})
+	p.file, err = tablefile.Open(f, tablefile.Options{Encoding: encoding, Names: p.Names, Empty: p.empty, Outer: p.Tabular, Percent: p.percent})
 	if err == nil {
 		p.head, err = p.file.Header()
 		p.file.Release()
@@ -61,6 +61,9 @@ func (p *Plan) scanFile(f tablefile.File, count func(*Plan) error) (err error) {
 		return err
 	}
 	defer p.file.Release()
+	for _, note := range p.file.Notes(p.head) {
+		p.Notes = append(p.Notes, p.Input+": "+note)
+	}
 	if p.Digest, err = bundle.FileDigest(f.Path); err != nil {
 		return err
 	}
@@ -137,7 +140,7 @@ func (p *Plan) reopen() error {
 		if !ok {
 			return f.fail(errors.New("was removed after the prediction began"))
 		}
-		f.reader, f.empty = p.reader, p.empty
+		f.reader, f.empty, f.percent = p.reader, p.empty, p.percent
 		if err := f.openFile(listed, cmp.Or(f.Table.Encoding, "utf-8")); err != nil {
 			return err
 		}

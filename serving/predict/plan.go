@@ -74,6 +74,8 @@ type Plan struct {
 	// Notes tells the user what was skipped in the input and how ambiguous cells were interpreted.
 	Notes []string `json:"-"`
 
+	percent func(column string, mixed bool) bool // see tablefile.Options.Percent
+
 	file  *tablefile.Reader
 	head  *tablefile.Header
 	empty text.Empty // which empty rows count as rows

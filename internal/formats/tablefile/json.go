@@ -174,8 +174,8 @@ type evidence struct {
 }
 
 // Columns reads all rows of a JSON Lines file, and adds their columns to h in order of first occurrence. A column
-// of strings has the type Text, unless they are dates. A column that mixes strings with other values is Text only
-// if a string has a leading zero, like the code "007".
+// of strings has the type Text, unless they are dates or percentages. A column that mixes strings with other values is
+// Text only if a string has a leading zero, like the code "007".
 func (r *Reader) Columns(h *Header) error {
 	lines, err := r.Lines(h, text.Place{})
 	if err != nil {
@@ -245,7 +245,7 @@ func checkRow(row []byte) error {
 func (e *evidence) add(value string) {
 	switch {
 	case value == "null":
-	case value[0] != '"':
+	case value[0] != '"', isPercentage(value[1 : len(value)-1]):
 		e.others = true
 	default:
 		s := value[1 : len(value)-1]

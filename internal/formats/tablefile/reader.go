@@ -20,6 +20,11 @@ type Options struct {
 
 	Empty text.Empty // which rows without any value are read
 	Outer bool       // also use partition keys from outside the directory that the user named (see Key.Outer)
+
+	// Percent reports whether a workbook's cells that are formatted as percentages are read as shown, such as "45%",
+	// in the named column. Otherwise, and if Percent is nil, they are read as stored, such as 0.45. mixed is set if
+	// the column also has other numbers.
+	Percent func(column string, mixed bool) bool
 }
 
 // A Reader reads one table file, in any supported format. It is safe for concurrent use. Its errors do not include
@@ -31,7 +36,7 @@ type Reader struct {
 	Packed bool   // the content is decompressed or converted from the file's bytes
 
 	options Options
-	sheet   func() ([]byte, error) // a workbook's content
+	sheet   func() (*sheetTable, error) // a workbook's content
 	spilled func() (*os.File, error)
 	streams streams
 }
@@ -56,7 +61,7 @@ func Open(f File, o Options) (*Reader, error) {
 	}
 	r.Format = r.Stored
 	if r.Stored == XLSX {
-		r.Format, r.Packed, r.sheet = JSONL, true, sync.OnceValues(r.readSheet)
+		r.Format, r.Packed, r.sheet = JSONL, true, sync.OnceValues(r.readWorkbook)
 	}
 	r.streams.release()
 	return r, err
@@ -79,8 +84,11 @@ func (r *Reader) Content() (io.ReadSeekCloser, error) { return r.content(0) }
 func (r *Reader) content(offset int64) (io.ReadSeekCloser, error) {
 	switch {
 	case r.sheet != nil:
-		lines, err := r.sheet()
-		return memory{bytes.NewReader(lines)}, err
+		t, err := r.sheet()
+		if err != nil {
+			return nil, err
+		}
+		return t.open(), nil
 	case r.Packed:
 		return r.streams.take(r.Path, offset)
 	}
@@ -89,6 +97,19 @@ func (r *Reader) content(offset int64) (io.ReadSeekCloser, error) {
 		return nil, err
 	}
 	return &buffered{bufio.NewReaderSize(f, 64<<10), f}, nil
+}
+
+// Notes tells the user what was skipped in the file, such as a title. h is the file's header, and may be nil for a
+// workbook.
+func (r *Reader) Notes(h *Header) []string {
+	if r.sheet != nil {
+		if t, err := r.sheet(); err == nil {
+			return t.notes
+		}
+	} else if h != nil && h.Table.Title != "" {
+		return []string{titleNote(h.Table.Title, "line", h.Table.Lines)}
+	}
+	return nil
 }
 
 // Release closes the decompression streams that were kept open for reading later rows. The Reader stays usable.
@@ -126,10 +147,6 @@ func (r *Reader) spill() (*os.File, error) {
 	}
 	return f, nil
 }
-
-type memory struct{ *bytes.Reader }
-
-func (memory) Close() error { return nil }
 
 // buffered reads a file in large blocks.
 type buffered struct {

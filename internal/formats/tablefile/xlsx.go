@@ -1,225 +1,140 @@
 package tablefile
 
 import (
+	"archive/zip"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
-	"strings"
-
-	"github.com/xuri/excelize/v2"
 
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// readSheet converts a workbook's sheet to JSON Lines. Line n has the sheet's row n, so that messages name
-// the right row.
-func (r *Reader) readSheet() (lines []byte, err error) {
-	defer func() { // a damaged file may make the library panic
-		if p := recover(); p != nil {
-			err = damagedWorkbook(p)
-		}
-	}()
-	budget, err := checkSize(r.Path)
-	if err != nil {
-		return nil, err
-	}
-	book, err := excelize.OpenFile(r.Path, excelize.Options{RawCellValue: true})
-	if err != nil {
-		return nil, damagedWorkbook(err)
-	}
-	defer book.Close()
-	name, err := r.chooseSheet(book)
-	if err != nil || name == "" {
-		return nil, err
-	}
-	var rows [][]string // of stored values, and then of JSON values
-	if err := eachRow(book, name, func(raw []string) (more bool, err error) {
-		rows = append(rows, raw)
-		return true, budget.spend(raw...)
-	}); err != nil {
-		return nil, err
-	}
-	s, err := openSheet(book, name)
+// A sheetTable is the table in a worksheet, without its title and totals. It is read as JSON Lines, which are
+// formatted on demand. Line n has the sheet's row n, so that messages name the right row.
+type sheetTable struct {
+	*sheet
+	first   int          // first data row
+	skipped map[int]bool // totals rows
+	columns []int        // the sheet's columns that the table uses
+	names   []string
+	notes   []string
+
+	keys    [][]byte // each name as a JSON key
+	percent []bool   // whether each column's percentages are written as such
+	empty   bool     // whether empty rows are kept
+	starts  []int64  // offset of each row's line, followed by the total length
+}
+
+// readWorkbook reads the table in a workbook.
+func (r *Reader) readWorkbook() (*sheetTable, error) {
+	z, err := zip.OpenReader(r.Path)
 	if err != nil {
 		return nil, damagedWorkbook(err)
 	}
-	for i, row := range rows {
-		for k, raw := range row {
-			if row[k], err = s.value(k+1, i+1, raw); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return r.objects(rows, s.merged, budget)
-}
-
-func damagedWorkbook(cause any) error {
-	return fmt.Errorf("is a damaged workbook (%v): save it again", cause)
-}
-
-// eachRow calls do with the raw values of each row, until do returns false or an error.
-func eachRow(book *excelize.File, sheet string, do func(raw []string) (more bool, err error)) error {
-	rows, err := book.Rows(sheet)
-	if err != nil {
-		return damagedWorkbook(err)
-	}
-	defer rows.Close()
-	for rows.Next() {
-		raw, err := rows.Columns(excelize.Options{RawCellValue: true})
-		if err != nil {
-			return damagedWorkbook(err)
-		}
-		if more, err := do(raw); !more || err != nil {
-			return err
-		}
-	}
-	return rows.Error()
-}
-
-// chooseSheet returns the sheet that the user named, or the only one with values; "" if none has any.
-func (r *Reader) chooseSheet(book *excelize.File) (string, error) {
-	all := book.GetSheetList()
-	if r.Sheet != "" {
-		if k := text.Find(all, r.Sheet); k >= 0 {
-			return all[k], nil
-		}
-		return "", fmt.Errorf("has no sheet %q, only %q", r.Sheet, all)
-	}
-	var filled []string
-	for _, name := range all {
-		if err := eachRow(book, name, func(raw []string) (bool, error) {
-			if strings.TrimSpace(strings.Join(raw, "")) == "" {
-				return true, nil
-			}
-			filled = append(filled, name)
-			return false, nil
-		}); err != nil {
-			return "", err
-		}
-	}
-	if len(filled) > 1 {
-		return "", fmt.Errorf("has %d sheets with values, %q: name one, as in %q", len(filled), filled, r.Name+"#"+filled[0])
-	}
-	return strings.Join(filled, ""), nil
-}
-
-func hasValue(cell string) bool { return cell != "null" }
-
-func anyValue(row []string) bool { return slices.ContainsFunc(row, hasValue) }
-
-// objects converts a sheet's rows, whose cells are JSON values, to JSON Lines with one object per row. It omits a
-// title above the table and the empty columns around it.
-func (r *Reader) objects(rows [][]string, merged []area, budget *budget) (lines []byte, err error) {
-	for _, a := range merged { // LibreOffice may keep the values that a merged cell covers
-		a.fill(rows, "null")
-	}
-	for len(rows) > 0 && !anyValue(rows[len(rows)-1]) {
-		rows = rows[:len(rows)-1]
-	}
-	if len(rows) == 0 {
-		return nil, nil
-	}
-	used := usedColumns(rows)
-	cells := func(row []string) (values, texts []string) {
-		for _, k := range used {
-			value := "null"
-			if k < len(row) {
-				value = row[k]
-			}
-			values, texts = append(values, value), append(texts, Cell(value))
-		}
-		return values, texts
-	}
-	first := slices.IndexFunc(rows, anyValue)
-	var names []string
-	if len(r.options.Names) > 0 {
-		if names, err = named(r.options.Names, len(used)); err == nil && len(names) > len(used) {
-			err = fmt.Errorf("has %d columns, and --names has %d", len(used), len(names))
-		}
-	} else {
-		// A title has nothing to the right of the table's first column.
-		first = max(first, slices.IndexFunc(rows, func(row []string) bool { return anyValue(row[min(used[0]+1, len(row)):]) }))
-		values, texts := cells(rows[first])
-		_, second := cells(rows[min(first+1, len(rows)-1)])
-		names, err = sheetNames(values, texts, second)
-		var sample [][]string
-		for _, row := range rows[first:min(first+sampled, len(rows))] {
-			_, texts := cells(row)
-			sample = append(sample, texts)
-		}
-		if slices.ContainsFunc(merged, func(a area) bool { return a.top == first && a.bottom > first }) || err != nil && twoRows(sample) {
-			err = fmt.Errorf("has a header of two rows, %d and %d: join them into one row of names", first+1, first+2)
-		}
-		first++
-	}
+	defer z.Close()
+	w, err := openWorkbook(&z.Reader)
 	if err != nil {
 		return nil, err
 	}
-	for _, a := range merged { // a merged cell of data counts for all that it covers, as in pandas' MultiIndex
-		if a.top < first || a.top >= len(rows) || a.left >= len(rows[a.top]) {
-			continue
-		}
-		for i := a.top; i <= min(a.bottom, len(rows)-1); i++ {
-			padding := slices.Repeat([]string{"null"}, max(min(a.right, used[len(used)-1])+1-len(rows[i]), 0))
-			if err := budget.spend(padding...); err != nil {
-				return nil, err
-			}
-			rows[i] = append(rows[i], padding...)
-		}
-		a.fill(rows, rows[a.top][a.left])
+	t := &sheetTable{sheet: &sheet{}, skipped: map[int]bool{}, empty: r.options.Empty != text.SkipEmpty, starts: []int64{0}}
+	part, err := w.choose(r.File)
+	if err != nil || part == "" {
+		return t, err
 	}
-	keys := make([][]byte, len(names))
-	for k, name := range names {
-		keys[k] = append(appendQuoted(nil, name), ':')
+	if t.sheet, err = w.readSheet(part, false); err != nil {
+		return nil, err
 	}
-	var totals text.Totals
-	for i, row := range rows {
-		if i >= first && (r.options.Empty != text.SkipEmpty || anyValue(row)) {
-			values, texts := cells(row)
-			if i < len(rows)-1 {
-				totals.Add(texts)
-			} else if err := totals.Check(texts); err != nil {
-				return nil, fmt.Errorf("row %d %w", i+1, err)
-			}
-			lines = append(lines, '{')
-			for k, value := range values {
-				if len(lines) > budget.left {
-					return nil, errTooLarge
-				}
-				lines = append(append(append(lines, keys[k]...), value...), ',')
-			}
-			lines[len(lines)-1] = '}'
-		}
-		lines = append(lines, '\n')
+	if t.clearMerged(); len(t.rows) == 0 {
+		return t, nil
 	}
-	return lines, nil
+	if err := t.findHeader(r.options.Names); err != nil {
+		return nil, err
+	}
+	if err := t.dropTotals(); err != nil {
+		return nil, err
+	}
+	if err := t.checkComputed(t.first, len(t.rows)); err != nil {
+		return nil, err
+	}
+	if err := t.fillMerged(t.first, t.columns); err != nil {
+		return nil, err
+	}
+	t.choosePercent(r.options.Percent)
+	return t, t.measureLines()
 }
 
-// usedColumns returns the columns in which any row has a value.
-func usedColumns(rows [][]string) (used []int) {
-	filled := make([]bool, excelize.MaxColumns)
-	for _, row := range rows {
-		for k, cell := range row {
-			filled[k] = filled[k] || hasValue(cell)
-		}
-	}
-	for k, is := range filled {
-		if is {
-			used = append(used, k)
-		}
-	}
-	return used
+func (t *sheetTable) note(format string, args ...any) {
+	t.notes = append(t.notes, fmt.Sprintf(format, args...))
 }
 
-// sheetNames returns the column names from a sheet's header row, whose cells are given both as JSON values and as
-// plain text. second is the next row, which helps to detect a missing header.
-func sheetNames(values, texts, second []string) (names []string, err error) {
-	if text.Headless(values, second) { // a text cell keeps its quotes here, so it does not parse as a number
+// checkComputed returns an error if a formula in the rows [from, to) has no stored result.
+func (t *sheetTable) checkComputed(from, to int) error {
+	for i := from; i < to; i++ {
+		if k := slices.IndexFunc(t.rows[i], func(c cell) bool { return c.kind == uncomputedCell }); k >= 0 {
+			return fmt.Errorf("cell %s has a formula without a result: open the workbook in a spreadsheet and save it", cellName(int(t.rows[i][k].column), i))
+		}
+	}
+	return nil
+}
+
+// sample returns up to n rows from row first on, as text.
+func (t *sheetTable) sample(first, n int) (rows [][]string) {
+	for _, r := range t.rows[first:min(first+n, len(t.rows))] {
+		rows = append(rows, t.fields(r, t.columns))
+	}
+	return rows
+}
+
+// findHeader sets the table's columns, their names and the first data row. given holds the user's names for a table
+// without a header.
+func (t *sheetTable) findHeader(given []string) (err error) {
+	t.columns = usedColumns(t.rows)
+	top := slices.IndexFunc(t.rows, func(r row) bool { return len(r) > 0 })
+	if len(given) > 0 {
+		if t.names, err = named(given, len(t.columns)); err == nil && len(t.names) > len(t.columns) {
+			err = fmt.Errorf("has %d columns, and --names has %d", len(t.columns), len(t.names))
+		}
+		t.first = top
+		return err
+	}
+	// Rows with nothing to the right of the table's first column are headings.
+	header := max(top, slices.IndexFunc(t.rows, func(r row) bool { return r.search(t.columns[0]+1) < len(r) }))
+	if header += text.Title(t.sample(header, text.TitleSample)); header > top {
+		title := Cell(string(t.appendJSON(nil, t.rows[top][0], true)))
+		t.notes = append(t.notes, titleNote(title, "row", header))
+		t.columns = usedColumns(t.rows[header:])
+	}
+	t.first = header + 1
+	if err := t.checkComputed(header, header+1); err != nil {
+		return err
+	}
+	t.names, err = t.headerNames(header)
+	if slices.ContainsFunc(t.merged, func(a area) bool { return a.top == header && a.bottom > header }) || err != nil && twoRows(t.sample(header, sampled)) {
+		return fmt.Errorf("has a header of two rows, %d and %d: join them into one row of names, or put an empty row below a title", header+1, header+2)
+	}
+	return err
+}
+
+// titleNote tells the user that a title was skipped. above is the number of rows or lines (unit) that precede the table.
+func titleNote(title, unit string, above int) string {
+	return fmt.Sprintf("the title %.40q is skipped: the table begins in %s %d", title, unit, above+1)
+}
+
+// headerNames returns the column names in the given row.
+func (t *sheetTable) headerNames(header int) (names []string, err error) {
+	var values []string // a text cell keeps its quotes here, so it does not parse as a number
+	for _, k := range t.columns {
+		values = append(values, string(t.appendJSON(nil, t.rows[header].at(k), false)))
+	}
+	rows := t.sample(header, 2)
+	if text.Headless(values, rows[len(rows)-1]) {
 		return nil, errors.New("begins with a row of numbers, not of names: name the columns in a row above it, or by --names")
 	}
-	for k, name := range texts {
+	for k, name := range rows[0] {
 		if name = text.Clean(name); name == "" && k > 0 {
-			return nil, fmt.Errorf("has values in a column without a name, after column %q: name it, or remove it", names[k-1])
+			return nil, fmt.Errorf("has values in a column without a name, after column %q: name it in cell %s, or remove it; "+
+				"if row %d is a title, put an empty row below it", names[k-1], cellName(t.columns[k], header), header+1)
 		}
 		if slices.Contains(names, name) {
 			return nil, fmt.Errorf("two columns are called %q: give each a unique name", name)
@@ -228,3 +143,76 @@ func sheetNames(values, texts, second []string) (names []string, err error) {
 	}
 	return names, nil
 }
+
+// choosePercent decides in which columns percentages are written as such. See Options.Percent for wanted.
+func (t *sheetTable) choosePercent(wanted func(column string, mixed bool) bool) {
+	t.percent = make([]bool, len(t.columns))
+	var percentages, others [sheetColumns]bool
+	for _, r := range t.rows[t.first:] {
+		for _, c := range r {
+			if c.kind == numberCell && t.style(c).percent != 0 {
+				percentages[c.column] = true
+			} else if c.kind == numberCell && c.value != 0 {
+				others[c.column] = true
+			}
+		}
+	}
+	for i, k := range t.columns {
+		t.percent[i] = percentages[k] && wanted != nil && wanted(t.names[i], others[k])
+		if percentages[k] && others[k] && !t.percent[i] {
+			t.note("column %q has both percentages and plain numbers, so 45%% is read as the stored 0.45: give all of its cells one format", t.names[i])
+		}
+	}
+}
+
+// measureLines sets the offsets of the lines.
+func (t *sheetTable) measureLines() error {
+	for _, name := range t.names {
+		t.keys = append(t.keys, append(appendQuoted(nil, name), ':'))
+	}
+	t.starts = slices.Grow(t.starts, len(t.rows))
+	var line []byte
+	for i := range t.rows {
+		line = t.appendLine(line[:0], i)
+		if err := t.budget.spend(len(line)); err != nil {
+			return err
+		}
+		t.starts = append(t.starts, t.starts[i]+int64(len(line)))
+	}
+	return nil
+}
+
+// appendLine appends row i as a JSON object, or an empty line if the row is not data.
+func (t *sheetTable) appendLine(line []byte, i int) []byte {
+	if r := t.rows[i]; i >= t.first && (len(r) > 0 || t.empty && !t.skipped[i]) {
+		line = append(line, '{')
+		for k, column := range t.columns {
+			line = append(t.appendJSON(append(line, t.keys[k]...), r.at(column), t.percent[k]), ',')
+		}
+		line[len(line)-1] = '}'
+	}
+	return append(line, '\n')
+}
+
+// ReadAt implements io.ReaderAt for the table's JSON Lines.
+func (t *sheetTable) ReadAt(p []byte, offset int64) (n int, err error) {
+	next, _ := slices.BinarySearch(t.starts, offset+1)
+	var line []byte
+	for i := next - 1; n < len(p); i++ {
+		if i >= len(t.starts)-1 {
+			return n, io.EOF
+		}
+		line = t.appendLine(line[:0], i)
+		n += copy(p[n:], line[max(offset-t.starts[i], 0):])
+	}
+	return n, nil
+}
+
+// open returns a reader for the table's JSON Lines.
+func (t *sheetTable) open() io.ReadSeekCloser {
+	return section{io.NewSectionReader(t, 0, t.starts[len(t.starts)-1])}
+}
+
+type section struct{ *io.SectionReader }
+
+func (section) Close() error { return nil }

@@ -1,10 +1,7 @@
 package tablefile
 
 import (
-	"archive/zip"
-	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"path/filepath"
 	"slices"
@@ -17,8 +14,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// workbook has a table below a title. The second sheet is empty.
-func workbook(t *testing.T, from1904 bool) *excelize.File {
+// salesBook has a table below a title. The second sheet is empty.
+func salesBook(t *testing.T, from1904 bool) *excelize.File {
 	book := excelize.NewFile()
 	_, err := book.NewSheet("More")
 	err = errors.Join(err, book.SetWorkbookProps(&excelize.WorkbookPropsOptions{Date1904: &from1904}))
@@ -71,11 +68,11 @@ func TestWorkbooks(t *testing.T) {
 {"code":"1.0","x":2,"day":"2024-02-01 18:30:00","ok":false,"zip":null,"share":null}
 `
 	for _, from1904 := range []bool{false, true} {
-		if got := converted(t, workbook(t, from1904), ""); got != want {
+		if got := converted(t, salesBook(t, from1904), ""); got != want {
 			t.Errorf("dates from 1904: %t: %s\nwant %s", from1904, got, want)
 		}
 	}
-	book := workbook(t, false)
+	book := salesBook(t, false)
 	if err := book.SetCellValue("More", "A9", "x"); err != nil {
 		t.Fatal(err)
 	}
@@ -93,7 +90,13 @@ func sheetOf(t *testing.T, rows [][]any, merged ...string) *excelize.File {
 	book := excelize.NewFile()
 	var err error
 	for i, row := range rows {
-		err = errors.Join(err, book.SetSheetRow("Sheet1", fmt.Sprint("A", i+1), &row))
+		for k, value := range row {
+			if formula, _ := value.(string); strings.HasPrefix(formula, "=") {
+				err = errors.Join(err, book.SetCellFormula("Sheet1", cellName(k, i), formula[1:]))
+			} else {
+				err = errors.Join(err, book.SetCellValue("Sheet1", cellName(k, i), value))
+			}
+		}
 	}
 	for _, cells := range merged {
 		first, last, _ := strings.Cut(cells, ":")
@@ -132,9 +135,6 @@ func TestMergedAndHiddenCells(t *testing.T) {
 func TestSmallWorkbooksDontTakeGigabytes(t *testing.T) {
 	long := strings.Repeat("x", 30000)
 	shared := sheetOf(t, slices.Repeat([][]any{{long}}, 6000))
-	if b := (&budget{len(long)}); b.spend(long) == nil {
-		t.Error("a cell's text costs nothing")
-	}
 	stray := sheetOf(t, [][]any{{long, "b"}, {1, 2}})
 	if err := stray.SetCellValue("Sheet1", "B6000", 3); err != nil {
 		t.Fatal(err)
@@ -144,17 +144,9 @@ func TestSmallWorkbooksDontTakeGigabytes(t *testing.T) {
 			t.Errorf("%s: %.60q", name, got)
 		}
 	}
-	var file bytes.Buffer
-	z := zip.NewWriter(&file)
-	w, _ := z.Create("xl/worksheets/sheet1.xml")
-	io.WriteString(w, strings.Repeat(`<row r="1"><c r="A1"/><c r="XFD1" s="1"/></row>`, 1000))
-	z.Close()
-	if _, err := checkSize(saved(t, "a.xlsx", file.String()).Path); !errors.Is(err, errTooLarge) {
-		t.Errorf("rows that end in the last column: %v", err)
-	}
 }
 
-func TestEarlyDatesClocksAndTotals(t *testing.T) {
+func TestEarlyDatesAndClocks(t *testing.T) {
 	book := sheetOf(t, [][]any{{"day", "at"}, {59, 0.75}, {61, 1.5}})
 	for cell, format := range map[string]int{"A2": 14, "A3": 14, "B2": 20, "B3": 46} {
 		id, err := book.NewStyle(&excelize.Style{NumFmt: format})
@@ -168,9 +160,6 @@ func TestEarlyDatesClocksAndTotals(t *testing.T) {
 `
 	if got := converted(t, book, ""); got != want {
 		t.Errorf("%s\nwant %s", got, want)
-	}
-	if got := converted(t, sheetOf(t, [][]any{{"town", "x"}, {"Aue", 1}, {"Ulm", 2}, {"Total", 3}}), ""); !strings.HasPrefix(got, "row 4 ") {
-		t.Errorf("a row of totals: %s", got)
 	}
 }
 

@@ -1,0 +1,174 @@
+package tablefile
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gorun-ml/gorun/internal/text"
+)
+
+// An aggregate is a formula that summarizes the cells above it in its own column, such as SUM(B2:B9) in B10.
+type aggregate struct {
+	column int
+	sum    bool   // it is SUM or SUBTOTAL
+	name   string // the column's name, if the formula refers to it as in SUBTOTAL(109,Sales[price])
+}
+
+var aggregateCall = regexp.MustCompile(
+	`(?i)\b(SUM|SUBTOTAL|AGGREGATE|AVERAGE|MEDIAN|MIN|MAX|COUNTA?|STDEV[.PS]*)\((?:\d+, ?)*(?:([$A-Z]+\d+:[$A-Z]+\d+)|[\pL\d_.]*\[([^\][@]+)\])`)
+
+// parseAggregate reports whether the formula in the given cell is an aggregate.
+func parseAggregate(formula string, column, row int) (aggregate, bool) {
+	if !strings.Contains(formula, "(") || !strings.ContainsAny(formula, ":[") {
+		return aggregate{}, false
+	}
+	for _, call := range aggregateCall.FindAllStringSubmatch(formula, -1) {
+		a := aggregate{column: column, sum: strings.HasPrefix(strings.ToUpper(call[1]), "SU"), name: call[3]}
+		if over, err := parseArea(call[2]); a.name != "" || err == nil && over.left == column && over.right == column && over.top < over.bottom && over.bottom < row {
+			return a, true
+		}
+	}
+	return aggregate{}, false
+}
+
+// dropTotals removes totals rows from the table, and the footnotes below the last one. Formulas identify a totals
+// row anywhere. Values identify only the last row, as in CSV.
+func (t *sheetTable) dropTotals() error {
+	maps.DeleteFunc(t.aggregates, func(i int, a aggregate) bool {
+		k := slices.Index(t.columns, a.column)
+		return i < t.first || i >= len(t.rows) || k < 0 || a.name != "" && !strings.EqualFold(a.name, t.names[k])
+	})
+	last := len(t.rows) - 1 // the last row that may be data
+	for last >= t.first && (t.isFootnote(last) || t.isSummary(last)) {
+		last--
+	}
+	var totals []int
+	for _, i := range slices.Sorted(maps.Keys(t.aggregates)) {
+		if t.isSummary(i) && (i > last || t.aggregates[i].sum) {
+			totals = append(totals, i)
+		}
+	}
+	t.skip(totals)
+	end := len(t.rows)
+	if k, _ := slices.BinarySearch(totals, last); k < len(totals) {
+		end = totals[k]
+	}
+	if last >= t.first {
+		is, err := t.hasTotals(last)
+		if err != nil {
+			return err
+		}
+		if is {
+			totals, end = append(totals, last), last
+			t.skip([]int{last})
+		}
+	}
+	if slices.Sort(totals); totals != nil {
+		t.note("%s skipped as totals", rowsAre(totals))
+	}
+	var footnotes []int
+	for i := end; i < len(t.rows); i++ {
+		if len(t.rows[i]) > 0 {
+			footnotes = append(footnotes, i)
+		}
+	}
+	if footnotes != nil {
+		t.note("%s skipped as text below the totals", rowsAre(footnotes))
+	}
+	for end > t.first && len(t.rows[end-1]) == 0 {
+		end--
+	}
+	t.rows = t.rows[:end]
+	return nil
+}
+
+func (t *sheetTable) skip(rows []int) {
+	for _, i := range rows {
+		t.rows[i], t.skipped[i] = nil, true
+	}
+}
+
+// isFootnote reports whether row i is empty, or has just one text in a table of several columns.
+func (t *sheetTable) isFootnote(i int) bool {
+	r := t.rows[i]
+	return len(r) == 0 || len(r) == 1 && r[0].kind == textCell && len(t.columns) > 1
+}
+
+// isSummary reports whether row i has an aggregate, and either a label such as Total or nothing else but formulas
+// and one text.
+func (t *sheetTable) isSummary(i int) bool {
+	if _, ok := t.aggregates[i]; !ok {
+		return false
+	}
+	texts, constants := 0, 0
+	for _, c := range t.rows[i] {
+		switch {
+		case c.kind == textCell:
+			if has, _ := text.TotalLabel(t.texts[int(c.value)]); has {
+				return true
+			}
+			if !text.Missing(t.texts[int(c.value)]) {
+				texts++
+			}
+		case !c.formula:
+			constants++
+		}
+	}
+	return texts <= 1 && constants == 0
+}
+
+// hasTotals reports whether the values of row last, the table's last, are the totals of the rows above it. It
+// returns an error or adds a note if the row only resembles a totals row.
+func (t *sheetTable) hasTotals(last int) (bool, error) {
+	fields := t.fields(t.rows[last], t.columns)
+	if totals := text.NewTotals(fields); totals != nil && t.mayBeSums(last) {
+		totals.Add(t.names)
+		for _, r := range t.rows[t.first:last] {
+			if len(r) > 0 {
+				totals.Add(t.fields(r, t.columns))
+			}
+		}
+		if totals.Found() {
+			return true, nil
+		}
+	}
+	if a := t.aggregates[last]; a.sum && a.name == "" && !t.aggregates[last-1].sum {
+		return false, fmt.Errorf("row %d may be totals or data, because cell %s sums its column but other cells hold values: "+
+			"label the row Total, or replace the formula with its value", last+1, cellName(a.column, last))
+	}
+	if at, may := text.MayBeTotals(fields); may && at >= 0 {
+		t.note("row %d is read as data, although it has the label %.40q: remove it if it holds totals", last+1, fields[at])
+	}
+	return false, nil
+}
+
+// mayBeSums reports whether row last has a text, or else no number that one above it exceeds. It avoids summing
+// the columns of most tables.
+func (t *sheetTable) mayBeSums(last int) bool {
+	r := t.rows[last]
+	return slices.ContainsFunc(r, func(c cell) bool { return c.kind == textCell }) || !slices.ContainsFunc(t.rows[t.first:last], func(above row) bool {
+		return slices.ContainsFunc(r, func(c cell) bool {
+			other := above.at(int(c.column))
+			return other.kind == numberCell && other.value*other.value > c.value*c.value
+		})
+	})
+}
+
+// rowsAre begins a sentence about rows, which are given by zero-based number: "rows 4, 9 are".
+func rowsAre(rows []int) string {
+	if len(rows) == 1 {
+		return fmt.Sprintf("row %d is", rows[0]+1)
+	}
+	var numbers []string
+	for _, i := range rows[:min(len(rows), 5)] {
+		numbers = append(numbers, strconv.Itoa(i+1))
+	}
+	if more := len(rows) - len(numbers); more > 0 {
+		return fmt.Sprintf("rows %s and %d more are", strings.Join(numbers, ", "), more)
+	}
+	return fmt.Sprintf("rows %s are", strings.Join(numbers, ", "))
+}

@@ -45,7 +45,7 @@ func TestRequestsAreTraced(t *testing.T) {
 		one: 2, other: 2, `"name":"infer"`: 2, `"name":"POST /v2/models/{model}/infer"`: 1, `"name":"inference.GRPCInferenceService/ModelInfer"`: 1,
 		`{"key":"version","value":{"stringValue":"200"}}`: 2, `{"key":"http.response.status_code","value":{"intValue":"200"}}`: 1,
 	} {
-		if got := strings.Count(text, want); got != times {
+		if got := strings.Count(strings.ToLower(text), strings.ToLower(want)); got != times {
 			t.Errorf("%s is there %d times, want %d, in\n%s", want, got, times, text)
 		}
 	}

@@ -1,44 +1,47 @@
 package trace
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
+	"encoding/base64"
 	"errors"
-	"fmt"
-	"io"
-	"maps"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
+	"go.opentelemetry.io/otel/sdk/resource"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 )
 
 // An Exporter sends trace spans to an OpenTelemetry collector.
 type Exporter struct {
-	url, service string
-	say          func(line string)
-	spans        chan *Span
-	header       http.Header
+	provider  *sdktrace.TracerProvider
+	collector collector
 }
 
 const (
-	most        = 512 // spans per export request
-	waiting     = 8 * most
-	every       = 2 * time.Second
-	sendTimeout = 10 * time.Second
+	maxQueued    = 4096 // further spans are dropped, so that requests never wait for the collector
+	sendEvery    = 2 * time.Second
+	flushTimeout = 10 * time.Second
 )
 
 // New returns an Exporter for the collector at url, such as http://localhost:4318. say is called once per outage if
-// the collector cannot be reached.
+// the collector cannot be reached. The caller must call Run, which stops the Exporter.
 func New(url, service string, say func(line string)) *Exporter {
-	return &Exporter{url: strings.TrimSuffix(url, "/") + "/v1/traces", service: service, say: say, spans: make(chan *Span, waiting)}
+	e := &Exporter{collector: collector{url: strings.TrimSuffix(url, "/") + "/v1/traces", say: say, headers: map[string]string{}}}
+	e.provider = sdktrace.NewTracerProvider(
+		sdktrace.WithBatcher(&e.collector, sdktrace.WithMaxQueueSize(maxQueued), sdktrace.WithBatchTimeout(sendEvery)),
+		sdktrace.WithResource(resource.NewSchemaless(attribute.String("service.name", service))),
+	)
+	return e
 }
 
 // SetHeaders adds headers to each request, written as in OTEL_EXPORTER_OTLP_HEADERS: NAME=VALUE,NAME=VALUE
-// with percent-encoded values. Call it before Run. The error quotes no value, since it may be a secret.
+// with percent-encoded values. Call it before the first span. The error quotes no value, since it may be a secret.
 func (e *Exporter) SetHeaders(list string) error {
-	e.header = http.Header{}
+	clear(e.collector.headers)
 	for pair := range strings.SplitSeq(list, ",") {
 		if strings.TrimSpace(pair) == "" {
 			continue
@@ -48,74 +51,59 @@ func (e *Exporter) SetHeaders(list string) error {
 		if name = strings.TrimSpace(name); !found || err != nil || name == "" || strings.ContainsAny(name, " :") || strings.ContainsAny(value, "\r\n") {
 			return errors.New("want NAME=VALUE,NAME=VALUE, with percent-encoded values")
 		}
-		e.header.Set(name, value)
+		e.collector.headers[http.CanonicalHeaderKey(name)] = value
 	}
 	return nil
 }
 
-// Run sends spans in batches until ctx is done, and then flushes the remaining spans.
+// Run waits until ctx is done, and then sends the remaining spans and stops the Exporter.
 func (e *Exporter) Run(ctx context.Context) {
-	tick := time.NewTicker(every)
-	defer tick.Stop()
-	var batch []*Span
-	silent := false
-	send := func() {
-		if len(batch) == 0 {
-			return
-		}
-		err := e.send(context.WithoutCancel(ctx), batch)
-		if err != nil && !silent {
-			e.say("cannot export traces: " + err.Error())
-		}
-		silent, batch = err != nil, nil
-	}
-	for {
-		select {
-		case s := <-e.spans:
-			if batch = append(batch, s); len(batch) == most {
-				send()
-			}
-		case <-tick.C:
-			send()
-		case <-ctx.Done():
-			for len(e.spans) > 0 {
-				if batch = append(batch, <-e.spans); len(batch) == most {
-					send()
-				}
-			}
-			send()
-			return
-		}
-	}
+	<-ctx.Done()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTimeout)
+	defer cancel()
+	_ = e.provider.Shutdown(ctx) // the collector reports failed exports
 }
 
-func (e *Exporter) send(ctx context.Context, spans []*Span) error {
-	service := Attribute{Key: "service.name"}
-	service.Value.Text = &e.service
-	type object = map[string]any
-	text, err := json.Marshal(object{"resourceSpans": []object{{
-		"resource":   object{"attributes": []Attribute{service}},
-		"scopeSpans": []object{{"scope": object{"name": "github.com/gorun-ml/gorun/serving"}, "spans": spans}},
-	}}})
-	if err != nil {
-		return err
+// A collector is the SDK's OTLP exporter, created at the first export, when the headers are known. It reports failures
+// itself, because the SDK would print each one to standard error.
+type collector struct {
+	url     string
+	headers map[string]string
+	say     func(line string)
+	otlp    sdktrace.SpanExporter
+	failing bool
+}
+
+func (c *collector) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
+	err := c.open(ctx)
+	if err == nil {
+		err = c.otlp.ExportSpans(ctx, spans)
 	}
-	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
-	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, e.url, bytes.NewReader(text))
-	if err != nil {
-		return err
+	if err != nil && !c.failing {
+		c.say("cannot export traces: " + strings.Join(strings.Fields(err.Error()), " "))
 	}
-	maps.Copy(r.Header, e.header)
-	r.Header.Set("Content-Type", "application/json")
-	response, err := http.DefaultClient.Do(r)
-	if err != nil {
-		return err
+	c.failing = err != nil
+	return nil
+}
+
+// Shutdown has nothing to do, since an HTTP exporter holds no connection of its own.
+func (c *collector) Shutdown(context.Context) error { return nil }
+
+func (c *collector) open(ctx context.Context) error {
+	if c.otlp != nil {
+		return nil
 	}
-	defer response.Body.Close()
-	said, err := io.ReadAll(io.LimitReader(response.Body, 200))
-	if err == nil && response.StatusCode/100 != 2 {
-		err = errors.New(strings.TrimSpace(fmt.Sprintf("%s: %s %s", e.url, response.Status, said)))
+	u, err := url.Parse(c.url)
+	if err != nil { // the SDK would fall back to localhost
+		return errors.New("the collector's URL is invalid")
+	}
+	if password, _ := u.User.Password(); u.User != nil && c.headers["Authorization"] == "" { // the SDK ignores them in a URL
+		c.headers["Authorization"] = "Basic " + base64.StdEncoding.EncodeToString([]byte(u.User.Username()+":"+password))
+	}
+	otlp, err := otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(c.url), otlptracehttp.WithHeaders(c.headers),
+		otlptracehttp.WithEncoding(otlptracehttp.EncodingJSON), otlptracehttp.WithRetry(otlptracehttp.RetryConfig{}))
+	if err == nil {
+		c.otlp = otlp
 	}
 	return err
 }

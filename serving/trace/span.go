@@ -1,21 +1,23 @@
-// Package trace (implementation detail) exports request spans to an OpenTelemetry collector, as OTLP JSON over HTTP
-// (https://opentelemetry.io/docs/specs/otlp/). It avoids the OpenTelemetry SDK, which would add 20 module
-// dependencies.
+// Package trace (implementation detail) exports request spans to an OpenTelemetry collector over HTTP, with the
+// OpenTelemetry SDK.
 package trace
 
 import (
 	"context"
-	"encoding/binary"
-	"encoding/hex"
-	"math/rand/v2"
 	"strconv"
 	"strings"
 	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/propagation"
+	oteltrace "go.opentelemetry.io/otel/trace"
 )
 
-// A Span is a timed operation in a trace. The methods of a nil Span do nothing.
+// A Span is a timed operation in a trace. Its Name may be changed until Done. The methods of a nil Span do
+// nothing.
 type Span struct {
-	to *Exporter
+	sdk oteltrace.Span
 
 	Trace  string      `json:"traceId"`
 	ID     string      `json:"spanId"`
@@ -40,7 +42,7 @@ type Attribute struct {
 	} `json:"value"`
 }
 
-type key struct{}
+const scope = "github.com/gorun-ml/gorun/serving"
 
 // Serve starts a server span for a request. If traceparent is valid, the span continues the client's trace. The
 // span is nil if the client chose not to sample the trace.
@@ -48,33 +50,46 @@ func (e *Exporter) Serve(ctx context.Context, name, traceparent string) (context
 	if e == nil {
 		return ctx, nil
 	}
-	trace, parent, wanted := parse(traceparent)
-	if !wanted {
-		return ctx, nil
-	}
-	if trace == "" {
-		trace = number() + number()
-	}
-	s := &Span{to: e, Trace: trace, ID: number(), Parent: parent, Name: name, Kind: 2, Begin: now()}
-	return context.WithValue(ctx, key{}, s), s
+	return start(extract(ctx, traceparent), e.provider, name, oteltrace.SpanKindServer)
 }
 
 // Of returns a request's trace ID, from the span in ctx or else from traceparent. It returns "" if there is none.
 func Of(ctx context.Context, traceparent string) string {
-	if s, ok := ctx.Value(key{}).(*Span); ok {
-		return s.Trace
+	if c := oteltrace.SpanContextFromContext(extract(ctx, traceparent)); c.IsValid() {
+		return c.TraceID().String()
 	}
-	trace, _, _ := parse(traceparent)
-	return trace
+	return ""
 }
 
 // Inside starts a child of the span in ctx. It returns nil if ctx has no span.
 func Inside(ctx context.Context, name string) *Span {
-	outer, ok := ctx.Value(key{}).(*Span)
-	if !ok {
+	outer := oteltrace.SpanFromContext(ctx)
+	if !outer.IsRecording() {
 		return nil
 	}
-	return &Span{to: outer.to, Trace: outer.Trace, ID: number(), Parent: outer.ID, Name: name, Kind: 1, Begin: now()}
+	_, s := start(ctx, outer.TracerProvider(), name, oteltrace.SpanKindInternal)
+	return s
+}
+
+// extract returns ctx with the client's span, if traceparent is valid.
+func extract(ctx context.Context, traceparent string) context.Context {
+	if traceparent == "" {
+		return ctx
+	}
+	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{"traceparent": traceparent})
+}
+
+func start(ctx context.Context, provider oteltrace.TracerProvider, name string, kind oteltrace.SpanKind) (context.Context, *Span) {
+	inner, sdk := provider.Tracer(scope).Start(ctx, name, oteltrace.WithSpanKind(kind))
+	if !sdk.IsRecording() {
+		return ctx, nil
+	}
+	c := sdk.SpanContext()
+	s := &Span{sdk: sdk, Trace: c.TraceID().String(), ID: c.SpanID().String(), Name: name, Kind: int(kind), Begin: now()}
+	if parent := oteltrace.SpanContextFromContext(ctx); parent.IsValid() {
+		s.Parent = parent.SpanID().String()
+	}
+	return inner, s
 }
 
 // Text adds a string attribute.
@@ -83,6 +98,7 @@ func (s *Span) Text(key, value string) {
 		a := Attribute{Key: key}
 		a.Value.Text = &value
 		s.Facts = append(s.Facts, a)
+		s.sdk.SetAttributes(attribute.String(key, valid(value)))
 	}
 }
 
@@ -92,6 +108,7 @@ func (s *Span) Number(key string, value int) {
 		a, text := Attribute{Key: key}, strconv.Itoa(value)
 		a.Value.Number = &text
 		s.Facts = append(s.Facts, a)
+		s.sdk.SetAttributes(attribute.Int(key, value))
 	}
 }
 
@@ -103,34 +120,13 @@ func (s *Span) Done(why string) {
 	s.End = now()
 	if why != "" {
 		s.Status.Code, s.Status.Message = 2, why
+		s.sdk.SetStatus(codes.Error, valid(why))
 	}
-	select {
-	case s.to.spans <- s:
-	default: // drop the span rather than make requests wait for a slow collector
-	}
+	s.sdk.SetName(valid(s.Name))
+	s.sdk.End()
 }
 
-// parse parses a traceparent header (https://www.w3.org/TR/trace-context/). An invalid header starts a new trace.
-func parse(text string) (trace, parent string, wanted bool) {
-	parts := strings.Split(text, "-")
-	if len(parts) < 4 || len(parts[0]) != 2 || len(parts[1]) != 32 || len(parts[2]) != 16 || len(parts[3]) != 2 {
-		return "", "", true
-	}
-	for _, p := range parts[:4] {
-		if _, err := hex.DecodeString(p); err != nil || p != strings.ToLower(p) {
-			return "", "", true
-		}
-	}
-	if parts[0] == "ff" || strings.Trim(parts[1], "0") == "" || strings.Trim(parts[2], "0") == "" {
-		return "", "", true
-	}
-	flags, _ := strconv.ParseUint(parts[3], 16, 8) // validated above
-	return parts[1], parts[2], flags&1 == 1
-}
-
-// number returns a random nonzero 64-bit ID in hexadecimal.
-func number() string {
-	return hex.EncodeToString(binary.BigEndian.AppendUint64(nil, 1+rand.Uint64N(1<<64-1)))
-}
+// valid converts text to valid UTF-8, as OTLP requires of every string in a batch.
+func valid(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }
 
 func now() string { return strconv.FormatInt(time.Now().UnixNano(), 10) }

@@ -7,8 +7,9 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
-	"sync"
 	"testing"
+
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 )
 
 const (
@@ -16,7 +17,16 @@ const (
 	parent = "00f067aa0ba902b7"
 )
 
+// flush sends e's spans and stops it.
+func flush(t *testing.T, e *Exporter) {
+	ctx, stop := context.WithCancel(t.Context())
+	stop()
+	e.Run(ctx)
+}
+
 func TestWhoseTraceItIs(t *testing.T) {
+	e := New("", "digits", nil) // no span ends, so none is sent
+	defer flush(t, e)
 	for text, want := range map[string]struct {
 		trace, parent string
 		wanted        bool
@@ -30,8 +40,9 @@ func TestWhoseTraceItIs(t *testing.T) {
 		"00-" + strings.ToUpper(trace) + "-" + parent + "-01":  {"", "", true},
 		"00-" + trace + "-" + parent + "x-01":                  {"", "", true},
 	} {
-		if a, b, wanted := parse(text); a != want.trace || b != want.parent || wanted != want.wanted {
-			t.Errorf("%q: %s, %s, %t; want %+v", text, a, b, wanted, want)
+		_, s := e.Serve(t.Context(), "POST", text)
+		if got := Of(t.Context(), text); got != want.trace || (s != nil) != want.wanted || s != nil && s.Parent != want.parent {
+			t.Errorf("%q: trace %q and span %+v, want %+v", text, got, s, want)
 		}
 	}
 }
@@ -57,13 +68,14 @@ func TestSpansReachACollector(t *testing.T) {
 			t.Error(err)
 		}
 		for _, s := range message.ResourceSpans[0].ScopeSpans[0].Spans {
+			s.Trace, s.ID, s.Parent = strings.ToLower(s.Trace), strings.ToLower(s.ID), strings.ToLower(s.Parent) // OTLP allows either case
 			seen[s.ID] = s
 		}
 	}))
 	defer collector.Close()
 	var said []string
 	e := New(collector.URL+"/", "digits", func(line string) { said = append(said, line) })
-	for range most { // are lost
+	for range sdktrace.DefaultMaxExportBatchSize { // are lost
 		_, s := e.Serve(t.Context(), "first", "")
 		s.Done("")
 	}
@@ -71,24 +83,20 @@ func TestSpansReachACollector(t *testing.T) {
 	inner := Inside(ctx, "digits")
 	inner.Number("rows", 3)
 	inner.Done("no such model")
-	outer.Text("path", "/v2")
+	outer.Text("path", "/v2\xff")
 	outer.Done("")
 	if _, s := e.Serve(t.Context(), "POST", "00-"+trace+"-"+parent+"-00"); s != nil {
 		t.Error("a span that nobody wants")
 	}
-	running, stop := context.WithCancel(t.Context())
-	stop()
-	var done sync.WaitGroup
-	done.Go(func() { e.Run(running) })
-	done.Wait()
-	if len(said) != 1 || !strings.Contains(said[0], "cannot export traces: "+collector.URL+"/v1/traces: 503 Service Unavailable: not now") && !strings.Contains(said[0], "503 Service Unavailable not now") {
+	flush(t, e)
+	if len(said) != 1 || !strings.HasPrefix(said[0], "cannot export traces: ") || !strings.Contains(said[0], "not now") {
 		t.Errorf("said %q", said)
 	}
 	if len(seen) != 2 {
 		t.Fatalf("%d spans came, want 2", len(seen))
 	}
 	a, b := seen[outer.ID], seen[inner.ID]
-	if a.Trace != trace || a.Parent != parent || a.Kind != 2 || a.Status.Code != 0 || *a.Facts[0].Value.Text != "/v2" || a.Begin > a.End {
+	if a.Trace != trace || a.Parent != parent || a.Kind != 2 || a.Status.Code != 0 || *a.Facts[0].Value.Text != "/v2\uFFFD" || a.Begin > a.End {
 		t.Errorf("the request's span: %+v", a)
 	}
 	if b.Trace != trace || b.Parent != a.ID || b.Status.Message != "no such model" || *b.Facts[0].Value.Number != "3" {
@@ -104,32 +112,23 @@ func TestNobodyTraces(t *testing.T) {
 	Inside(ctx, "x").Done("")
 }
 
-func FuzzTraceparent(f *testing.F) {
-	f.Add("00-" + trace + "-" + parent + "-01")
-	f.Add("00-" + trace + "-" + parent + "-00-more")
-	f.Fuzz(func(t *testing.T, text string) {
-		a, b, _ := parse(text)
-		if (a == "") != (b == "") || a != "" && (len(a) != 32 || len(b) != 16 || !strings.Contains(text, a+"-"+b)) {
-			t.Errorf("%q: trace %q, parent %q", text, a, b)
-		}
-	})
-}
-
 func TestHeadersReachACollector(t *testing.T) {
 	got := make(chan string, 1)
 	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { got <- r.Header.Get("Authorization") }))
 	defer collector.Close()
-	e := New(collector.URL, "gorun", func(string) {})
-	if err := e.SetHeaders("Bearer hidden"); err == nil || strings.Contains(err.Error(), "hidden") {
-		t.Errorf("%v, want a refusal without the value", err)
-	}
-	if err := e.SetHeaders("team=a, authorization=Basic%20YQ+=="); err != nil {
-		t.Fatal(err)
-	}
-	if err := e.send(t.Context(), nil); err != nil {
-		t.Fatal(err)
-	}
-	if header := <-got; header != "Basic YQ+==" {
-		t.Errorf("Authorization: %q", header)
+	for headers, want := range map[string]string{"team=a, authorization=Basic%20YQ+==": "Basic YQ+==", "": "Basic YTpi"} {
+		e := New(strings.Replace(collector.URL, "//", "//a:b@", 1), "gorun", func(line string) { t.Error(line) })
+		if err := e.SetHeaders("Bearer hidden"); err == nil || strings.Contains(err.Error(), "hidden") {
+			t.Errorf("%v, want a refusal without the value", err)
+		}
+		if err := e.SetHeaders(headers); err != nil {
+			t.Fatal(err)
+		}
+		_, s := e.Serve(t.Context(), "POST", "")
+		s.Done("")
+		flush(t, e)
+		if header := <-got; header != want {
+			t.Errorf("Authorization: %q, want %q", header, want)
+		}
 	}
 }

@@ -58,7 +58,7 @@ var architecture = rules{
 		"golang.org/x/oauth2":        {"internal/storage/store/credentials"},
 		"github.com/johannesboyne":   {"internal/storage/store/storetest"},
 		"github.com/coreos/go-oidc":  {"serving/server", "internal/testutil/deployment"},
-		"go.opentelemetry.io":        {"launcher/view/otel"},
+		"go.opentelemetry.io":        {"launcher/view/otel", "serving/trace"},
 		"github.com/ardanlabs/jinja": {"serving/chat"},
 		"golang.org/x/image":         {"worker/data/images"},
 		"oras.land":                  {"serving/registry"},

@@ -34,6 +34,10 @@ func TestClasses(t *testing.T) {
 	if got, err := Classes(Tensor{Type: INT64, Shape: []int{1, 2}, Data: binary.LittleEndian.AppendUint64(make([]byte, 8), math.MaxUint64)}, 1, nil); err != nil || string(got.Data[4:]) != "0:0" {
 		t.Errorf("of whole numbers: %q, %v", got.Data, err)
 	}
+	half := Tensor{Type: FP16, Shape: []int{1, 1}, Data: []byte{0, 0x3a}}
+	if got, err := Classes(half, 1, []string{"no", "yes"}); err != nil || string(got.Data[4:]) != "0.750000:0" {
+		t.Errorf("of a binary classifier's only score: %q, %v", got.Data, err)
+	}
 	if _, err := Classes(Tensor{Name: "y", Type: BYTES, Shape: []int{1}, Data: AppendString(nil, "x")}, 1, nil); err == nil {
 		t.Error("a string has classes")
 	}

@@ -67,7 +67,8 @@ type Spec struct {
 	Name  string
 	Type  Type
 	Shape []int
-	// Columns holds the table column name of each element of a row, or nil if the names are unknown.
+	// Columns holds the table column name of each element of a row, or nil if the names are unknown. For an
+	// output, they are the classes that the graph gives to its scores, or the role of its only element, such as "label".
 	Columns []string
 }
 

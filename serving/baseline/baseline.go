@@ -3,12 +3,12 @@
 package baseline
 
 import (
-	"encoding/binary"
 	"fmt"
 	"math"
 	"slices"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 )
 
 // A Distribution summarizes the values of an input or output. Each element of a row has its own Distribution, with
@@ -88,34 +88,9 @@ func (c *collection) add(tensors []serving.Tensor) {
 			if _, known := c.values[name]; !known {
 				c.names = append(c.names, name)
 			}
-			c.values[name] = append(c.values[name], number(t.Type, t.Data[i:]))
+			c.values[name] = append(c.values[name], numeric.At(t.Type, t.Data, i/size))
 		}
 	}
-}
-
-// number decodes the first element of data, whose element type is t.
-func number(t serving.Type, data []byte) float64 {
-	switch t {
-	case serving.FP32:
-		return float64(math.Float32frombits(binary.LittleEndian.Uint32(data)))
-	case serving.FP64:
-		return math.Float64frombits(binary.LittleEndian.Uint64(data))
-	case serving.INT64:
-		return float64(int64(binary.LittleEndian.Uint64(data)))
-	case serving.INT32:
-		return float64(int32(binary.LittleEndian.Uint32(data)))
-	case serving.INT16:
-		return float64(int16(binary.LittleEndian.Uint16(data)))
-	case serving.UINT16:
-		return float64(binary.LittleEndian.Uint16(data))
-	case serving.UINT32:
-		return float64(binary.LittleEndian.Uint32(data))
-	case serving.UINT64:
-		return float64(binary.LittleEndian.Uint64(data))
-	case serving.INT8:
-		return float64(int8(data[0]))
-	}
-	return float64(data[0])
 }
 
 func (c *collection) describe() []Distribution {

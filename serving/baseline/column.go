@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 )
 
 // A Statistic names a way to reduce a tensor row to the single value that is monitored for drift.
@@ -107,18 +108,15 @@ func (r *Row) Take(of Statistic, at int) float64 {
 		r.sum()
 		return r.spread
 	case Class:
-		class, largest := math.NaN(), math.Inf(-1)
-		for i, size := 0, r.Type.Bytes(); i*size < len(r.Data); i++ {
-			if x := number(r.Type, r.Data[i*size:]); x > largest {
-				class, largest = float64(i), x
-			}
+		if class := numeric.ArgMax(numeric.All(r.Type, r.Data)); class >= 0 {
+			return float64(class)
 		}
-		return class
+		return math.NaN()
 	}
 	if at >= r.Width() {
 		return math.NaN()
 	}
-	return number(r.Type, r.Data[at*r.Type.Bytes():])
+	return numeric.At(r.Type, r.Data, at)
 }
 
 func (r *Row) sum() {
@@ -136,7 +134,7 @@ func (r *Row) sum() {
 	if n == 0 || !finite(sum) {
 		n, sum, squares = 0, 0, 0
 		for p, size := r.Data, r.Type.Bytes(); len(p) >= size; p = p[size:] {
-			if x := number(r.Type, p); finite(x) {
+			if x := numeric.At(r.Type, p, 0); finite(x) {
 				n, sum, squares = n+1, sum+x, squares+x*x
 			}
 		}

@@ -5,10 +5,9 @@ import (
 	"cmp"
 	"fmt"
 	"path/filepath"
-	"slices"
-	"strconv"
 	"strings"
 
+	"github.com/gorun-ml/gorun/serving/internal/answer"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
@@ -47,24 +46,4 @@ var otherFormats = []struct{ begins, kind, exporter string }{
 
 // Classes returns the class labels stored in a classifier's nodes, as in models from scikit-learn and XGBoost. It
 // returns nil if no node has labels.
-func Classes(m *onnx.Model) (names []string) {
-	for _, n := range slices.Backward(m.Nodes) {
-		for _, a := range n.Attributes {
-			if !strings.HasPrefix(a.Name, "classlabels_") {
-				continue
-			}
-			switch list := a.Value.(type) {
-			case []string:
-				names = list
-			case []int64:
-				for _, v := range list {
-					names = append(names, strconv.FormatInt(v, 10))
-				}
-			}
-			if len(names) > 0 {
-				return names
-			}
-		}
-	}
-	return nil
-}
+func Classes(m *onnx.Model) (names []string) { return answer.Values(m) }

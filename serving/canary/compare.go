@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"math"
-	"slices"
 	"strings"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/answer"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
@@ -63,10 +63,20 @@ func contrast(is, was string) string {
 	return fmt.Sprintf("%s%.120s, where the served version has %s%.120s", cut, is[from:], cut, was[from:])
 }
 
-// disagreement returns the fraction of rows on which two responses differ, comparing only the first output tensor
-// of each. Strings and integers must be equal. Class scores must select the same label. For other floating-point
-// rows, the argument distance is the largest relative Euclidean distance that counts as agreement (see near).
-func disagreement(served, candidate []serving.Tensor, servedLabels, labels []string, distance float64) float64 {
+// classifier returns the decoder of a version's outputs, or nil unless it names its classes. Scores without names may
+// be any vector, such as an embedding.
+func classifier(v *repository.Version) *answer.Decoder {
+	labels := v.About().Labels
+	if d := answer.For(labels, v.Queue.Outputs()); d != nil && (d.Label >= 0 || len(labels) > 0) {
+		return d
+	}
+	return nil
+}
+
+// disagreement returns the fraction of rows on which two responses differ. If both versions have a decoder, they must
+// predict the same class. Otherwise the first outputs are compared: strings and integers must be equal, and
+// floating-point rows must be within the given distance (see near).
+func disagreement(served, candidate []serving.Tensor, was, is *answer.Decoder, distance float64) float64 {
 	if len(served) == 0 || len(candidate) == 0 {
 		return 0
 	}
@@ -79,20 +89,20 @@ func disagreement(served, candidate []serving.Tensor, servedLabels, labels []str
 		return 1
 	}
 	differ := 0
-	var x, y []float64
-	for range rows {
+	var before, after []answer.Class
+	if was != nil && is != nil {
+		before, _, _ = was.Decode(served) // outputs that cannot be decoded are compared as they are
+		after, _, _ = is.Decode(candidate)
+	}
+	for i := range rows {
 		var rowA, rowB []byte
 		rowA, a = nextRow(a)
 		rowB, b = nextRow(b)
-		x, y = floats(x[:0], a.Type, rowA), floats(y[:0], b.Type, rowB)
-		var same bool
-		switch {
-		case len(x) == 0 || len(y) == 0:
-			same = bytes.Equal(rowA, rowB)
-		case len(x) > 1 && len(x) == len(servedLabels) && len(y) == len(labels):
-			same = servedLabels[slices.Index(x, slices.Max(x))] == labels[slices.Index(y, slices.Max(y))]
-		default:
-			same = near(x, y, distance)
+		same := bytes.Equal(rowA, rowB)
+		if len(before) == rows && len(after) == rows {
+			same = before[i].Name == after[i].Name
+		} else if numeric.IsFloat(a.Type) {
+			same = near(numeric.All(a.Type, rowA), numeric.All(b.Type, rowB), distance)
 		}
 		if !same {
 			differ++
@@ -119,28 +129,6 @@ func near(x, y []float64, distance float64) bool {
 		xx, yy, apart = xx+x[i]*x[i], yy+y[i]*y[i], apart+(x[i]-y[i])*(x[i]-y[i])
 	}
 	return apart <= distance*distance*max(xx, yy)
-}
-
-// floats decodes the elements of data, which must be finite, and appends them to the given slice. It appends
-// nothing unless t is a floating-point type.
-func floats(to []float64, t serving.Type, data []byte) []float64 {
-	if exponents[t] == 0 {
-		return to
-	}
-	for element := range slices.Chunk(data, t.Bytes()) {
-		switch t {
-		case serving.FP64:
-			to = append(to, math.Float64frombits(binary.LittleEndian.Uint64(element)))
-		case serving.FP32:
-			to = append(to, float64(math.Float32frombits(binary.LittleEndian.Uint32(element))))
-		case serving.BF16:
-			to = append(to, float64(math.Float32frombits(uint32(binary.LittleEndian.Uint16(element))<<16)))
-		default: // FP16 is a float32 with a smaller bias
-			half := uint32(binary.LittleEndian.Uint16(element))
-			to = append(to, 0x1p112*float64(math.Float32frombits(half&0x8000<<16|half&0x7fff<<13)))
-		}
-	}
-	return to
 }
 
 // exponents maps each floating-point type to the mask of the exponent bits within an element's last two bytes. In

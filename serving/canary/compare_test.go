@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/answer"
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
@@ -44,7 +45,10 @@ func TestDisagreement(t *testing.T) {
 		"words":                {words("late", "on time"), words("later", "on time"), nil, nil, 0.5},
 		"halves":               {halves(0x3c00, 0x3c00), halves(0x3c01, 0xbc00), nil, nil, 0.5},
 	} {
-		if got := disagreement(c.served, c.candidate, c.was, c.is, 0.1); got != c.want {
+		decoder := func(labels []string, t serving.Tensor) *answer.Decoder {
+			return answer.For(labels, []serving.Spec{{Type: t.Type, Shape: t.Shape}})
+		}
+		if got := disagreement(c.served, c.candidate, decoder(c.was, c.served[0]), decoder(c.is, c.candidate[0]), 0.1); got != c.want {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
 		}
 	}

@@ -193,7 +193,7 @@ func (t *Trial) compare(ctx context.Context, s shadow) {
 	if a.Err == nil && !finite(s.out) { // there is no valid reference to compare with
 		bad = false
 	} else if !bad {
-		disagreed = disagreement(s.out, a.Out, t.served.About().Labels, t.candidate.About().Labels, t.rules.Distance)
+		disagreed = disagreement(s.out, a.Out, classifier(t.served), classifier(t.candidate), t.rules.Distance)
 	}
 	t.count(func(c *tally) { c.shadowed(bad, disagreed) })
 	a.ID, a.Shadow = s.id, true

@@ -10,6 +10,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/formats/nearest"
 	"github.com/gorun-ml/gorun/serving"
+	answers "github.com/gorun-ml/gorun/serving/internal/answer"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/op"
 )
@@ -50,6 +51,7 @@ func Load(m *onnx.Model) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
+	answers.Annotate(m, l.outputs)
 	return &Engine{model: l, compiled: make(map[string]*compiled)}, nil
 }
 

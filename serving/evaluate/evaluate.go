@@ -15,6 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/formats/tablefile"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
+	"github.com/gorun-ml/gorun/serving/internal/testset"
 	"github.com/gorun-ml/gorun/serving/predict"
 )
 
@@ -63,11 +64,8 @@ func (s *Set) Score(ctx context.Context, dir string, version int) (Scores, error
 	if prepared != nil && prepared.Table != nil && prepared.Table.Target == "" {
 		return Scores{}, errors.New("it was trained without a target, so its predictions cannot be scored: only classifiers and regressions can be tested")
 	}
-	a, err := s.answers(ctx, run, prepared)
-	if err != nil {
-		return Scores{}, err
-	}
-	return s.compare(a, cmp.Or(prepared, &bundle.Preprocessing{}))
+	prepared = cmp.Or(prepared, &bundle.Preprocessing{})
+	return score(ctx, &testset.Set{Test: s.Test, Columns: s.Columns, Labels: s.Labels, LabelColumn: s.LabelColumn, Prepared: prepared}, run)
 }
 
 // Split returns the groups of test rows to report metrics for: first all rows, then one group per distinct value of

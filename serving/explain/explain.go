@@ -17,6 +17,8 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/baseline"
 	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/internal/answer"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/serving/texts"
 )
@@ -54,7 +56,8 @@ type Run func(in []serving.Tensor) ([]serving.Tensor, error)
 // Options selects what to explain and how. The zero value uses the defaults for the model.
 type Options struct {
 	Method Method
-	// Class selects the output value to explain, by label or index. If it is empty, the largest value is explained.
+	// Class selects the output value to explain, by label or index. The default is the predicted class, or else
+	// the largest value.
 	Class string
 	// Reference is the input row against which attributions are measured, such as the starting point of integrated
 	// gradients. If it is nil, a neutral row is derived from the training data statistics in Model.Baseline.
@@ -65,8 +68,9 @@ type Options struct {
 type Explainer struct {
 	model    Model
 	about    bundle.Preprocessing
-	texts    *texts.Reader // nil unless the bundle describes text input
-	output   int           // index of the explained output; -1 if no output is floating point
+	texts    *texts.Reader   // nil unless the bundle describes text input
+	output   int             // index of the explained output; -1 if no output is floating point
+	decoder  *answer.Decoder // nil unless that output holds class scores
 	trees    func() (*trees, error)
 	backward func() (*gradientProgram, error)
 }
@@ -77,7 +81,13 @@ func New(m Model) *Explainer {
 	if m.Prepared != nil {
 		e.about = *m.Prepared
 	}
-	e.output = scored(m.Outputs, len(e.about.Labels))
+	e.output = slices.IndexFunc(m.Outputs, func(s serving.Spec) bool { return numeric.IsFloat(s.Type) })
+	if d := answer.For(e.about.Labels, m.Outputs); d != nil && d.Scores >= 0 {
+		e.decoder, e.output = d, d.Scores
+		if m.Outputs[d.Scores].Columns != nil {
+			e.about.Labels = d.Classes
+		}
+	}
 	e.trees, e.backward = sync.OnceValues(e.readTrees), sync.OnceValues(e.buildGradientProgram)
 	return e
 }

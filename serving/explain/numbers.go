@@ -2,18 +2,14 @@ package explain
 
 import (
 	"encoding/binary"
-	"encoding/json"
 	"math"
 	"slices"
 	"strconv"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/v2"
 )
-
-func isFloat(t serving.Type) bool {
-	return t == serving.FP32 || t == serving.FP64 || t == serving.FP16 || t == serving.BF16
-}
 
 // isDynamic reports whether the shape can vary from row to row.
 func isDynamic(s serving.Spec) bool {
@@ -41,27 +37,8 @@ func isText(row []serving.Tensor) bool {
 	return len(row) == 1 && row[0].Type == serving.BYTES && elements(row) == 1
 }
 
-// numbers decodes a tensor's elements. For types other than FP32 and FP64, all results are NaN if any element is
-// not finite.
-func numbers(t serving.Tensor) []float64 {
-	all := make([]float64, len(t.Data)/t.Type.Bytes())
-	switch t.Type {
-	case serving.FP32:
-		for i := range all {
-			all[i] = float64(math.Float32frombits(binary.LittleEndian.Uint32(t.Data[4*i:])))
-		}
-	case serving.FP64:
-		for i := range all {
-			all[i] = math.Float64frombits(binary.LittleEndian.Uint64(t.Data[8*i:]))
-		}
-	default:
-		t.Shape = []int{len(all)}
-		if text, err := v2.AppendNumbers(nil, t); err != nil || json.Unmarshal(text, &all) != nil {
-			return slices.Repeat([]float64{math.NaN()}, t.Shape[0])
-		}
-	}
-	return all
-}
+// numbers decodes a tensor's elements.
+func numbers(t serving.Tensor) []float64 { return numeric.All(t.Type, t.Data) }
 
 // appendNumber appends v as an element of type t. It rounds for integer types and appends an empty string for
 // BYTES.
@@ -75,7 +52,7 @@ func appendNumber(data []byte, v float64, t serving.Type) ([]byte, error) {
 		return serving.AppendString(data, ""), nil
 	case t == serving.BOOL:
 		return v2.AppendNumber(data, strconv.FormatBool(v >= 0.5), t)
-	case isFloat(t):
+	case numeric.IsFloat(t):
 		return v2.AppendNumber(data, strconv.FormatFloat(v, 'f', -1, 64), t)
 	}
 	return v2.AppendNumber(data, strconv.FormatInt(int64(math.Round(v)), 10), t)

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 )
 
 // frame describes how the elements of a row are laid out as an image.
@@ -28,7 +29,7 @@ const (
 // flattened square.
 func (e *Explainer) frame(shape []int) (f frame, ok bool) {
 	in := e.model.Inputs
-	if len(in) != 1 || e.texts != nil || e.about.Table != nil || !isFloat(in[0].Type) && in[0].Type != serving.UINT8 {
+	if len(in) != 1 || e.texts != nil || e.about.Table != nil || !numeric.IsFloat(in[0].Type) && in[0].Type != serving.UINT8 {
 		return f, false
 	}
 	switch {

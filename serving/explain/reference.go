@@ -7,6 +7,7 @@ import (
 
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/baseline"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 )
 
 // Reference builds a reference row for [Options], the input against which attributions are measured. values holds
@@ -94,7 +95,7 @@ func (e *Explainer) neutralValue() func(t serving.Tensor, at int) float64 {
 		switch {
 		case e.about.Tokenizer != nil:
 			return float64(e.about.Tokenizer.Pad)
-		case e.texts != nil, !isFloat(t.Type) && t.Type != serving.UINT8, table != nil && table.Sparse:
+		case e.texts != nil, !numeric.IsFloat(t.Type) && t.Type != serving.UINT8, table != nil && table.Sparse:
 			return 0
 		case table != nil && e.Named():
 			name := e.about.Column(at)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 )
 
 // request holds the state of one Explain call: the input row, the reference row, and the explanation being built.
@@ -19,17 +20,6 @@ type request struct {
 	place     int            // index of the explained value within an output row
 	answer    serving.Tensor // output for the unmodified row
 	found     *Explanation
-}
-
-// scored returns the index of the output to explain: the first floating-point output with one value per class, or
-// else the first floating-point output.
-func scored(outputs []serving.Spec, classes int) int {
-	if i := slices.IndexFunc(outputs, func(s serving.Spec) bool {
-		return isFloat(s.Type) && len(s.Shape) == 2 && s.Shape[1] == classes
-	}); i >= 0 {
-		return i
-	}
-	return slices.IndexFunc(outputs, func(s serving.Spec) bool { return isFloat(s.Type) })
 }
 
 // labels returns the class labels if there are exactly width of them, and nil otherwise.
@@ -58,28 +48,26 @@ func (e *Explainer) class(name string, width int) (int, error) {
 	return 0, badRequest("the model has no class %.40q: want 0 to %d", name, width-1)
 }
 
-// predict runs the model on a batch and returns the output tensor that is being explained.
-func (q *request) predict(in []serving.Tensor) (t serving.Tensor, err error) {
+// predict runs the model on a batch.
+func (q *request) predict(in []serving.Tensor) (out []serving.Tensor, err error) {
 	if err := context.Cause(q.ctx); err != nil {
-		return t, err
+		return nil, err
 	}
 	if q.texts != nil {
 		if in, err = q.texts.Read(in); err != nil {
-			return t, &serving.BadRequest{Err: err}
+			return nil, &serving.BadRequest{Err: err}
 		}
 	}
-	out, err := q.run(in)
-	if err != nil {
-		return t, err
-	}
-	return out[max(q.output, 0)], nil
+	return q.run(in)
 }
 
 // selectTarget selects the output element to explain and records its value.
 func (q *request) selectTarget(class string) (err error) {
-	if q.answer, err = q.predict(q.row); err != nil {
+	out, err := q.predict(q.row)
+	if err != nil {
 		return err
 	}
+	q.answer = out[max(q.output, 0)]
 	q.found.Output, q.found.Value = q.model.Outputs[max(q.output, 0)].Name, 1
 	if q.output < 0 {
 		q.answer.Data = bytes.Clone(q.answer.Data)
@@ -89,7 +77,12 @@ func (q *request) selectTarget(class string) (err error) {
 	if len(values) == 0 {
 		return badRequest("output %s is empty for this row: there is nothing to explain", q.found.Output)
 	}
-	q.place = max(slices.Index(values, slices.Max(values)), 0)
+	q.place = max(numeric.ArgMax(values), 0)
+	if q.decoder != nil && len(values) > 1 {
+		if classes, _, err := q.decoder.Decode(out); err == nil && classes[0].Index >= 0 {
+			q.place = classes[0].Index
+		}
+	}
 	if class != "" {
 		if q.place, err = q.class(class, len(values)); err != nil {
 			return err
@@ -114,15 +107,14 @@ func (q *request) values(in []serving.Tensor) ([]float64, error) {
 	}
 	values := make([]float64, in[0].Rows())
 	for i := range values {
-		switch one := out.Part(i, i+1); {
+		switch one := out[max(q.output, 0)].Part(i, i+1); {
 		case q.output < 0 && bytes.Equal(one.Data, q.answer.Data):
 			values[i] = 1
 		case q.output < 0:
 		case !slices.Equal(one.Shape, q.answer.Shape):
 			return nil, badRequest("no method explains this model, because the shape of %s depends on the input values", q.found.Output)
 		default:
-			size := one.Type.Bytes()
-			values[i] = numbers(serving.Tensor{Type: one.Type, Shape: []int{1}, Data: one.Data[q.place*size:][:size]})[0]
+			values[i] = numeric.At(one.Type, one.Data, q.place)
 		}
 	}
 	return values, nil

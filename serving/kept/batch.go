@@ -9,8 +9,8 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
-	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/predict"
 	"github.com/gorun-ml/gorun/serving/repository"
 )
@@ -84,7 +84,7 @@ func (b *batch) encode() (content []byte, ids []string, err error) {
 	chooser := predict.NewChooser(first.version.About().Labels, first.version.Queue.Outputs())
 	if out := first.out; chooser != nil {
 		t.Kind, t.Classes = class, chooser.Classes()
-	} else if len(out) == 1 && width(out[0]) == 1 && (out[0].Type == serving.FP32 || out[0].Type == serving.FP64) {
+	} else if len(out) == 1 && width(out[0]) == 1 && numeric.IsFloat(out[0].Type) {
 		t.Kind, answer = number, parquet.Leaf(parquet.DoubleType)
 	}
 	fields := []field{{"_id", parquet.String()}, {"_time", parquet.Timestamp(parquet.Microsecond)}, {"_version", parquet.Int(64)}, {"_answer", answer}}
@@ -114,10 +114,7 @@ func (b *batch) encode() (content []byte, ids []string, err error) {
 			ids = append(ids, id)
 			answer := parquet.ValueOf(chosen[i])
 			if t.Kind == number {
-				answer = parquet.DoubleValue(out[0].at(i).Double())
-				if r.out[0].Type == serving.FP32 {
-					answer = parquet.DoubleValue(float64(out[0].at(i).Float()))
-				}
+				answer = parquet.DoubleValue(numeric.At(r.out[0].Type, r.out[0].Data, i))
 			}
 			row = append(row[:0], parquet.ValueOf(id), parquet.Int64Value(r.time.UnixMicro()), parquet.Int64Value(int64(r.version.Number)), answer)
 			for at := range row {

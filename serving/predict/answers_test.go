@@ -52,7 +52,7 @@ func TestAnswersOfAClassifier(t *testing.T) {
 // A whole number beside the scores may be anything: a length, for one.
 func TestOtherNumbersAreNoLabels(t *testing.T) {
 	a, err := newAnswers([]string{Label}, nil, []serving.Spec{{Name: "length", Type: serving.INT64, Shape: []int{serving.Open}}, {Name: "scores", Type: serving.FP32, Shape: []int{serving.Open, 3}}})
-	if err != nil || a.own >= 0 || a.of != 1 {
+	if err != nil || a.decoder.Label >= 0 || a.decoder.Scores != 1 {
 		t.Errorf("%+v, %v", a, err)
 	}
 }

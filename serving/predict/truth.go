@@ -3,13 +3,14 @@ package predict
 import (
 	"errors"
 	"fmt"
-	"slices"
+	"math"
 	"strconv"
 
 	"github.com/gorun-ml/gorun/internal/formats/tablefile"
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/tabular"
 	"github.com/gorun-ml/gorun/serving/texts"
 )
@@ -39,11 +40,7 @@ func Numbers(path, column string) (numbers []float64, err error) {
 // Targets is like Numbers for a column that uses the format of a model's training target, such as $1,200.
 func Targets(path, column string, spelling bundle.Spelling) (numbers []float64, err error) {
 	input := []serving.Spec{{Name: "label", Type: serving.FP32, Shape: []int{serving.Open, 1}}}
-	add := func(t serving.Tensor) {
-		for cell := range slices.Chunk(t.Data, 4) {
-			numbers = append(numbers, firstFloat(serving.FP32, cell))
-		}
-	}
+	add := func(t serving.Tensor) { numbers = append(numbers, numeric.All(t.Type, t.Data)...) }
 	if column == "" && spelling.Unit == tablefile.Seconds {
 		column = DurationColumn(path, "")
 	}
@@ -105,9 +102,18 @@ func Column(path, column string) (found []string, err error) {
 // onlyColumn reads a single-column file as strings. Numbers from an array or a Parquet file are formatted.
 func onlyColumn(path string) (found []string, err error) {
 	if format := formatOf(path); format == tablefile.NPY || format == tablefile.Parquet {
-		numbers, err := Numbers(path, "")
-		for _, x := range numbers {
-			found = append(found, strconv.FormatFloat(x, 'f', -1, 32))
+		batches, err := Rows(path, nil, []serving.Spec{{Name: "label", Type: serving.FP64, Shape: []int{serving.Open, 1}}})
+		if e := (*widthError)(nil); errors.As(err, &e) {
+			return nil, fmt.Errorf("%s has %d columns: want one", path, e.columns)
+		}
+		for _, b := range batches {
+			for _, x := range numeric.All(b[0].Type, b[0].Data) {
+				bits := 32
+				if x == math.Trunc(x) { // large integers keep all their digits
+					bits = 64
+				}
+				found = append(found, strconv.FormatFloat(x, 'f', -1, bits))
+			}
 		}
 		return found, err
 	}

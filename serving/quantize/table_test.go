@@ -64,9 +64,11 @@ func TestTheModelsOfTables(t *testing.T) {
 		}
 		p := prepared("1", "2")
 		p.Labels[1] = c[0]
-		got, err := trial.truth(p)
-		if c[2] == "" && (err != nil || got[0] != c[0]) || c[2] != "" && (err == nil || !strings.Contains(err.Error(), c[2])) {
-			t.Errorf("the label %s for the class %s: %q, %v", c[1], c[0], got, err)
+		m := *larger
+		m.Tensors = []onnx.Tensor{{Name: "labels", Type: onnx.String, Shape: []int{2}, Data: serving.AppendString(serving.AppendString(nil, "0"), c[0])}}
+		got, err := trial.MeasureBundles([]Variant{{"only", &m}}, []*bundle.Preprocessing{p})
+		if c[2] == "" && (err != nil || got[0].Accuracy != 1) || c[2] != "" && (err == nil || !strings.Contains(err.Error(), c[2])) {
+			t.Errorf("the label %s for the class %s: %v, %v", c[1], c[0], got, err)
 		}
 	}
 	r := Request{Bundle: filepath.Join(t.TempDir(), "m"), Version: 1}

@@ -1,12 +1,15 @@
 package quantize
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 
+	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/baseline"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
+	"github.com/gorun-ml/gorun/serving/internal/testset"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
@@ -28,7 +31,7 @@ func (r *Request) Make(tell func([]Measured) error) error {
 	if err != nil {
 		return err
 	}
-	if isTabular(prepared) {
+	if prepared != nil && prepared.Table != nil {
 		return fmt.Errorf("bundle %s, version %d, was trained on a table, and only networks are quantized: "+
 			"for a smaller model, train fewer trees or use fewer columns", r.Bundle, r.Version)
 	}
@@ -36,22 +39,15 @@ func (r *Request) Make(tell func([]Measured) error) error {
 	if err != nil {
 		return err
 	}
-	test, labels, err := r.read(m)
+	samples, err := r.samples(m, prepared)
 	if err != nil {
 		return err
-	}
-	samples := test
-	if r.Calibrate != "" {
-		of := Trial{Test: r.Calibrate, Columns: r.Columns}
-		if samples, _, err = of.read(m); err != nil {
-			return err
-		}
 	}
 	small, err := Apply(r.Kind, m, samples)
 	if err != nil {
 		return err
 	}
-	measured, err := r.compare([]Variant{{"float32", m}, {string(r.Kind), small}}, test, labels)
+	measured, err := r.MeasureBundles([]Variant{{"float32", m}, {string(r.Kind), small}}, []*bundle.Preprocessing{prepared, prepared})
 	if err != nil {
 		return err
 	}
@@ -64,15 +60,42 @@ func (r *Request) Make(tell func([]Measured) error) error {
 		return fmt.Errorf("%s has an accuracy of %.2f %%, down from %.2f %%: "+
 			"the drop exceeds --max-accuracy-drop %v, so nothing was written", r.Kind, 100*is, 100*was, r.Drop)
 	}
-	answers, err := engine.Load(small)
+	run, err := engine.Load(small)
 	if err != nil {
 		return err
 	}
-	like, err := baseline.Measure(answers, test[:1])
+	test, err := batches(r.set(prepared), run)
+	if err != nil {
+		return err
+	}
+	like, err := baseline.Measure(run, test[:1])
 	if err != nil {
 		return err
 	}
 	return r.write(small, like, was, is)
+}
+
+// samples returns the calibration samples for m, if it needs any.
+func (r *Request) samples(m *onnx.Model, p *bundle.Preprocessing) ([][]serving.Tensor, error) {
+	if r.Kind != Static && r.Calibrate == "" {
+		return nil, nil
+	}
+	run, err := engine.Load(m)
+	if err != nil {
+		return nil, err
+	}
+	set := r.set(p)
+	set.Test = cmp.Or(r.Calibrate, r.Test)
+	return batches(set, run)
+}
+
+// batches returns all rows of a set as inputs for m, which must not be a tabular model.
+func batches(set *testset.Set, m serving.Engine) (all [][]serving.Tensor, err error) {
+	err = set.Batches(m, func(in []serving.Tensor) error {
+		all = append(all, in)
+		return nil
+	})
+	return all, err
 }
 
 // write adds the quantized model m to the output bundle, with the original model's metrics, provenance and
@@ -86,7 +109,7 @@ func (r *Request) write(m *onnx.Model, like []baseline.Distribution, was, is flo
 	metrics, provenance := map[string]float64{}, map[string]string{}
 	maps.Copy(metrics, d.Metrics)
 	maps.Copy(provenance, d.Provenance)
-	if r.Labels == "" {
+	if r.Labels == "" && len(r.LabelColumns) == 0 {
 		metrics["agreement_with_float32"] = is
 	} else {
 		metrics["accuracy_float32"], metrics["accuracy"] = was, is

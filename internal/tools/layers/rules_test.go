@@ -20,7 +20,8 @@ var architecture = rules{
 			"worker/{nn,op,program,device,translate}/...", "serving/engine/...", "internal/compute/...",
 		}},
 		{"formats", "Checkpoints, datasets, ONNX files and model bundles", patterns{
-			"worker/{checkpoint,data}/...", "worker/internal/cut", "serving", "serving/{onnx,bundle,baseline}/...", "internal/formats/...",
+			"worker/{checkpoint,data}/...", "worker/internal/cut", "serving", "serving/{onnx,bundle,baseline}/...",
+			"serving/internal/{answer,numeric}", "internal/formats/...",
 		}},
 		{"network", "Collectives, their plans and cost models, and the control plane", patterns{
 			"collective/...", "topology/...", "internal/{control,rendezvous,cost}/...",

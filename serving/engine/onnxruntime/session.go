@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/engine"
+	"github.com/gorun-ml/gorun/serving/internal/answer"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
@@ -43,6 +44,7 @@ func (l *Library) Load(file []byte) (serving.Engine, error) {
 		}
 		s.outputs = append(s.outputs, spec)
 	}
+	answer.Annotate(m, s.outputs)
 	var options uintptr
 	if err := l.call(createSessionOptions, uintptr(unsafe.Pointer(&options))); err != nil {
 		return nil, err

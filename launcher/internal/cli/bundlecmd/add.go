@@ -12,7 +12,9 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/launcher/internal/cli"
 	"github.com/gorun-ml/gorun/launcher/internal/cli/modelarg"
+	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/predict"
 )
 
 // addFlags holds the flags of gorun bundle add.
@@ -72,11 +74,11 @@ func (o *addFlags) run(file, dir string) (string, error) {
 		if classes, err = readClasses(o.classes); err != nil {
 			return "", fmt.Errorf("--classes: %w", err)
 		}
-		if !matchesClasses(answers, classes) {
+		if !matchesClasses(e.Outputs(), classes) {
 			return "", fmt.Errorf("--classes: %s has %d names, but the model's outputs are %s", o.classes, len(classes), formatPorts(answers))
 		}
 	}
-	if len(classes) > 0 && matchesClasses(answers, classes) {
+	if len(classes) > 0 && matchesClasses(e.Outputs(), classes) {
 		v.Preprocessing = &bundle.Preprocessing{Labels: classes}
 	}
 	number, err := bundle.Write(dir, v)
@@ -101,11 +103,13 @@ func inputs(dir string, number int) string {
 	return formatPorts(d.Inputs)
 }
 
-// matchesClasses reports whether any of a model's outputs can hold one score per class, that is, whether its last
-// dimension is len(classes) or dynamic.
-func matchesClasses(outputs []bundle.Port, classes []string) bool {
-	return slices.ContainsFunc(outputs, func(p bundle.Port) bool {
-		return len(p.Shape) > 1 && (p.Shape[len(p.Shape)-1] == len(classes) || p.Shape[len(p.Shape)-1] < 0)
+// matchesClasses reports whether any of a model's outputs can hold the scores of the classes: its last dimension is
+// len(classes) or dynamic, or it is a single logit or probability and there are two classes.
+func matchesClasses(outputs []serving.Spec, classes []string) bool {
+	return slices.ContainsFunc(outputs, func(s serving.Spec) bool {
+		last := len(s.Shape) - 1
+		return last > 0 && (s.Shape[last] == len(classes) || s.Shape[last] < 0) ||
+			len(classes) == 2 && predict.NewChooser(classes, []serving.Spec{s}) != nil && predict.NewChooser(nil, []serving.Spec{s}) == nil
 	})
 }
 

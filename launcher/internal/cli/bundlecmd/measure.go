@@ -28,8 +28,8 @@ type measureFlags struct {
 func (t *measureFlags) flags(f *pflag.FlagSet) {
 	f.StringVar(&t.test, "test", "", "read the test set from `FILE`, in any format that gorun predict reads")
 	f.StringSliceVar(&t.columns, "columns", nil, "`NAMES` of the table columns to feed to the model, in input order")
-	f.StringVar(&t.labels, "labels", "", "read the true classes from `FILE`, one number per row (default: the first model's predictions)")
-	f.StringSliceVar(&t.labelled, "label-column", nil, "`NAME` of the label column, if the --labels file has several")
+	f.StringVar(&t.labels, "labels", "", "read the true classes from `FILE`, one per row (default: the first model's predictions)")
+	f.StringSliceVar(&t.labelled, "label-column", nil, "`NAME` of the label column in --labels, or else in --test")
 	t.engine.AddFlag(f)
 	f.BoolVar(&t.json, "json", false, "print JSON")
 }

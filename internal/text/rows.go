@@ -130,7 +130,7 @@ func (r *Rows) Read() ([]string, error) {
 		if r.moreBuffered() {
 			return fields, nil
 		}
-		if label, may := MayBeTotals(fields); !may || label < 0 && fields[0] != "" { // the check rereads the file
+		if label, may := mayBeTotals(fields); !may || label < 0 && fields[0] != "" { // the check rereads the file
 			return fields, nil
 		}
 		fields = cloned(fields) // reading ahead refills the buffer that they point into

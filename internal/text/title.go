@@ -36,7 +36,8 @@ func Title(rows [][]string) int {
 				return i
 			}
 		}
-		if names && !label && len(cells) > 2 || !slices.ContainsFunc(cells, func(cell string) bool { return !numeric(cell) }) {
+		stamp := len(below) > 0 && len(filled(below[0])) == 0 && dated(rows[i:i+1]) // as wide as the table, but set apart
+		if names && !label && len(cells) > 2 && !stamp || !slices.ContainsFunc(cells, func(cell string) bool { return !numeric(cell) }) {
 			break
 		}
 		widest = max(widest, len(cells))

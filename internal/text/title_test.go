@@ -12,6 +12,7 @@ func TestTitle(t *testing.T) {
 		"Exported,2024-01-31||a,b|1,2":                    2,
 		"Sales|Author:,Ann|a,b,c|x,y,z":                   2,
 		"Report,Sales|Author,Ann||a,b|1,2":                3,
+		"Exported,2024-01-31,Ann||a,b,c|x,1,2":            2,
 		"Report,Sales|a,b,c|x,1,2":                        1,
 		",Sales,,,Ann||town,2023,2024|x,1,2":              2,
 		"From:,2024-01-01,To:,2024-02-01|a,b,c,d|x,1,2,3": 1,

@@ -30,9 +30,9 @@ func amount(field string) (v float64, ok bool) {
 	return float64(c.Float()), c.Kind == Number
 }
 
-// MayBeTotals reports whether a row has the form of a totals row: numbers, empty cells, and at most one label such
+// mayBeTotals reports whether a row has the form of a totals row: numbers, empty cells, and at most one label such
 // as Total. at is the label's column, or -1.
-func MayBeTotals(fields []string) (at int, may bool) {
+func mayBeTotals(fields []string) (at int, may bool) {
 	at = -1
 	for k, field := range fields {
 		field = strings.TrimSpace(field)
@@ -64,7 +64,7 @@ type columnSum struct {
 
 // NewTotals returns a Totals that tests the given last row of a table, or nil if that cannot be a totals row.
 func NewTotals(last []string) *Totals {
-	label, may := MayBeTotals(last)
+	label, may := mayBeTotals(last)
 	if !may {
 		return nil
 	}

@@ -36,26 +36,17 @@ func parseAggregate(formula string, column, row int) (aggregate, bool) {
 }
 
 // dropTotals removes totals rows from the table, and the footnotes below the last one. Formulas identify a totals
-// row anywhere. Values identify only the last row, as in CSV.
+// row anywhere. Values identify only the last row, as in CSV, and the statistics next to it.
 func (t *sheetTable) dropTotals() error {
 	maps.DeleteFunc(t.aggregates, func(i int, a aggregate) bool {
 		k := slices.Index(t.columns, a.column)
 		return i < t.first || i >= len(t.rows) || k < 0 || a.name != "" && !strings.EqualFold(a.name, t.names[k])
 	})
-	last := len(t.rows) - 1 // the last row that may be data
-	for last >= t.first && (t.isFootnote(last) || t.isSummary(last)) {
-		last--
-	}
-	var totals []int
-	for _, i := range slices.Sorted(maps.Keys(t.aggregates)) {
-		if t.isSummary(i) && (i > last || t.aggregates[i].sum) {
-			totals = append(totals, i)
+	last := t.lastData(len(t.rows))
+	for i, a := range t.aggregates {
+		if t.isSummary(i) && (i > last || a.sum) {
+			t.skipped[i] = true
 		}
-	}
-	t.skip(totals)
-	end := len(t.rows)
-	if k, _ := slices.BinarySearch(totals, last); k < len(totals) {
-		end = totals[k]
 	}
 	if last >= t.first {
 		is, err := t.hasTotals(last)
@@ -63,32 +54,87 @@ func (t *sheetTable) dropTotals() error {
 			return err
 		}
 		if is {
-			totals, end = append(totals, last), last
-			t.skip([]int{last})
+			t.skipped[last], last = true, t.lastData(last)
 		}
 	}
-	if slices.Sort(totals); totals != nil {
-		t.note("%s skipped as totals", rowsAre(totals))
+	end := len(t.rows) // the rows from here on are not data
+	for i := last + 1; i < len(t.rows); i++ {
+		if t.skipped[i] {
+			end = min(end, i)
+		}
 	}
 	var footnotes []int
-	for i := end; i < len(t.rows); i++ {
-		if len(t.rows[i]) > 0 {
+	for i := last + 1; i < len(t.rows) && end < len(t.rows); i++ {
+		if t.isStatistic(i) {
+			t.skipped[i] = true
+		} else if i > end && !t.skipped[i] && len(t.rows[i]) > 0 {
 			footnotes = append(footnotes, i)
 		}
 	}
-	if footnotes != nil {
-		t.note("%s skipped as text below the totals", rowsAre(footnotes))
+	for i := range t.skipped {
+		t.rows[i] = nil
 	}
 	for end > t.first && len(t.rows[end-1]) == 0 {
 		end--
 	}
 	t.rows = t.rows[:end]
+	if len(t.skipped) > 0 {
+		t.note("%s skipped as totals", rowsAre(slices.Sorted(maps.Keys(t.skipped))))
+	}
+	if footnotes != nil {
+		t.note("%s skipped as text below the totals", rowsAre(footnotes))
+	}
+	t.noteLabels()
 	return nil
 }
 
-func (t *sheetTable) skip(rows []int) {
-	for _, i := range rows {
-		t.rows[i], t.skipped[i] = nil, true
+// lastData returns the last row before end that is not a footnote, a summary or a statistic.
+func (t *sheetTable) lastData(end int) int {
+	i := end - 1
+	for i >= t.first && (t.isFootnote(i) || t.isSummary(i) || t.isStatistic(i)) {
+		i--
+	}
+	return i
+}
+
+// label returns the only text in row i, or "" if the row has none or several.
+func (t *sheetTable) label(i int) (label string) {
+	for _, c := range t.rows[i] {
+		if c.kind == textCell && label != "" {
+			return ""
+		} else if c.kind == textCell {
+			label = t.texts[int(c.value)]
+		}
+	}
+	return label
+}
+
+var statistics = []string{"average", "avg", "mean", "median", "minimum", "maximum", "count"}
+
+// isStatistic reports whether row i has a label such as Average. Min and Max are also names, so they count only
+// after another statistic or a total.
+func (t *sheetTable) isStatistic(i int) bool {
+	for top := max(i-2, t.first); i >= top; i-- {
+		label := strings.ToLower(strings.Trim(t.label(i), " :."))
+		if label != "min" && label != "max" {
+			return slices.Contains(statistics, label)
+		}
+		if _, total := text.TotalLabel(t.label(max(i-1, 0))); total {
+			return true
+		}
+	}
+	return false
+}
+
+// noteLabels adds a note about the first data row that has a label such as Total.
+func (t *sheetTable) noteLabels() {
+	for i := t.first; i < len(t.rows); i++ {
+		if label := t.label(i); len(t.rows[i]) > 1 && strings.Count(label, " ") < 3 {
+			if has, _ := text.TotalLabel(label); has {
+				t.note("row %d is read as data, although it has the label %.40q: remove it if it holds totals", i+1, label)
+				return
+			}
+		}
 	}
 }
 
@@ -122,14 +168,13 @@ func (t *sheetTable) isSummary(i int) bool {
 }
 
 // hasTotals reports whether the values of row last, the table's last, are the totals of the rows above it. It
-// returns an error or adds a note if the row only resembles a totals row.
+// returns an error if the row may be either totals or data.
 func (t *sheetTable) hasTotals(last int) (bool, error) {
-	fields := t.fields(t.rows[last], t.columns)
-	if totals := text.NewTotals(fields); totals != nil && t.mayBeSums(last) {
+	if totals := text.NewTotals(t.fields(t.rows[last], t.columns)); totals != nil && t.mayBeSums(last) {
 		totals.Add(t.names)
-		for _, r := range t.rows[t.first:last] {
-			if len(r) > 0 {
-				totals.Add(t.fields(r, t.columns))
+		for i, end := t.first, t.lastData(last); i <= end; i++ {
+			if len(t.rows[i]) > 0 && !t.skipped[i] {
+				totals.Add(t.fields(t.rows[i], t.columns))
 			}
 		}
 		if totals.Found() {
@@ -139,9 +184,6 @@ func (t *sheetTable) hasTotals(last int) (bool, error) {
 	if a := t.aggregates[last]; a.sum && a.name == "" && !t.aggregates[last-1].sum {
 		return false, fmt.Errorf("row %d may be totals or data, because cell %s sums its column but other cells hold values: "+
 			"label the row Total, or replace the formula with its value", last+1, cellName(a.column, last))
-	}
-	if at, may := text.MayBeTotals(fields); may && at >= 0 {
-		t.note("row %d is read as data, although it has the label %.40q: remove it if it holds totals", last+1, fields[at])
 	}
 	return false, nil
 }

@@ -17,6 +17,7 @@ import (
 	"slices"
 
 	"github.com/gorun-ml/gorun/learn"
+	"github.com/gorun-ml/gorun/learn/internal/memory"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/worker"
 )
@@ -53,6 +54,9 @@ type coding struct {
 	// For Target: the output values per level. There is one slice per fold, followed by one computed from all rows.
 	means [][]float32
 }
+
+// columnBytes is the memory that Apply needs for the description and the statistics of an output column.
+const columnBytes = 320
 
 // Fit computes the statistics of table t that the preprocessing options o require, and returns the fitted Encoder.
 // Means, variances and feature selection scores use the row weights. All ranks must call it together.
@@ -93,6 +97,14 @@ func Fit(s *worker.Session, t *table.Table, o Options) (*Encoder, error) {
 			"use columns that are not constant, or turn off feature selection", len(e.from)))
 	}
 	e.sparse = t.Sparse() || e.width > max(64, 4*stored)
+	if t.Sparse() { // even a tiny table may have millions of columns
+		if _, err := memory.Check(s, memory.Need{
+			What: fmt.Sprintf("preprocessing %d columns", e.width), Bytes: int64(e.width) * columnBytes,
+			Advice: "use fewer columns, or renumber them",
+		}); err != nil {
+			return nil, err
+		}
+	}
 	return e, nil
 }
 

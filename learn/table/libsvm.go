@@ -11,11 +11,37 @@ import (
 	"unsafe"
 
 	"github.com/gorun-ml/gorun/internal/formats/tablefile"
+	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/internal/text"
+	"github.com/gorun-ml/gorun/learn/internal/memory"
+	"github.com/gorun-ml/gorun/worker"
 )
 
 // mostIndex is the largest column index that is accepted in a libsvm file.
 const mostIndex = 1 << 24
+
+// sparseColumnBytes is the memory that each rank needs per column of a sparse table, even an unused one: for its
+// description and statistics, and for a learner's preprocessing and saved model.
+const sparseColumnBytes = 704
+
+// limitColumns sets how many columns of a sparse table fit in memory, because a tiny file can have a huge index. It
+// is collective.
+func (sc *schema) limitColumns(s *worker.Session) error {
+	if !sc.Sparse {
+		return nil
+	}
+	spare, err := memory.Check(s, memory.Need{
+		What:   fmt.Sprintf("a validation table of %d columns", sc.Width),
+		Bytes:  int64(sc.Width) * sparseColumnBytes / 2, // it shares the model
+		Advice: renumber,
+	})
+	if sc.Width == 0 {
+		sc.fitting = max(spare/sparseColumnBytes, 1)
+	}
+	return err
+}
+
+const renumber = "renumber the columns, or hash them"
 
 // The column names for the label and the query ID, which precede the index:value pairs on a line of a libsvm file.
 const (
@@ -98,8 +124,10 @@ func (r *libsvmRows) fill(sc *scanner) error {
 		case sc.Width > 0 && (index < sc.Base || index >= sc.Base+sc.Width): // training has no such column
 			continue
 		case index > mostIndex:
-			return fmt.Errorf("line %d has the index %s, and %d is the greatest: renumber the columns, or hash them",
-				r.number, short(pair[:colon]), mostIndex)
+			return fmt.Errorf("line %d has the index %s, and %d is the greatest: %s", r.number, short(pair[:colon]), mostIndex, renumber)
+		case sc.fitting > 0 && int64(index) > sc.fitting:
+			return fmt.Errorf("line %d has the index %d, and so many columns need about %v of memory per rank, but %v is available: %s",
+				r.number, index, ram.Bytes(index)*sparseColumnBytes, ram.Bytes(sc.fitting*sparseColumnBytes), renumber)
 		}
 		sorted, last = sorted && index > last, index
 		b.Index, b.Values = append(b.Index, int32(index-sc.Base)), append(b.Values, v)

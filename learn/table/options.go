@@ -13,8 +13,8 @@ type Task int
 
 // The ways to interpret the target column.
 const (
-	// Guess treats the target as classes if it holds strings, booleans or at most 32 distinct integers. A ranking
-	// target is always numeric. Classes and Numbers force classification and regression.
+	// Guess treats the target as classes if it holds strings, booleans or at most 32 distinct integers. With groups,
+	// only strings are classes, because numbers may be grades for ranking. Classes and Numbers force classification and regression.
 	Guess Task = iota
 	Classes
 	Numbers
@@ -29,7 +29,7 @@ const MostCategories = 1 << 16
 type Options struct {
 	Target string // the column to predict; a libsvm file's labels need no name
 	Weight string // column of non-negative row weights
-	Group  string // column of query IDs for ranking; the rows of a group must be adjacent
+	Group  string // column of IDs whose rows stay together in splits and in ranking; they must be adjacent
 	Task   Task
 
 	Columns    []string // the features, in this order; if empty, all remaining columns

@@ -63,6 +63,9 @@ func (r *reading) guess() {
 // settle parses all rows, and parses them again until the inferred column types stop changing. It is collective.
 func (r *reading) settle(s *worker.Session) error {
 	r.schema.Skip = r.o.SkipMissingTarget && r.schema.Target
+	if err := r.schema.limitColumns(s); err != nil {
+		return err
+	}
 	r.guess()
 	for range mostReadings {
 		if err := r.scan(s); err != nil || !r.schema.retype(r.seen, r.o) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/gorun-ml/gorun/internal/formats/tablefile"
+	"github.com/gorun-ml/gorun/internal/ml/tabletask"
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/internal/text/near"
 )
@@ -22,6 +23,8 @@ type schema struct {
 
 	Sparse      bool
 	Base, Width int // for libsvm: the first column index, and the number of columns once it is known
+
+	fitting int64 // for libsvm: the number of columns that fit in memory, or 0 if that is not checked
 }
 
 // field describes one input column that is parsed (a feature, the target or the weight), and the state of its type
@@ -214,7 +217,7 @@ func (src *source) schemaOf(f *file) (sc *schema, notes []string, err error) {
 			sc.Group = f.names[at]
 		case flag == "--weight":
 			last = append(last, field{Name: f.names[at], settled: true})
-		case sc.Target && declaredText(at) && o.Like == nil && o.Task != Numbers && o.Group == "":
+		case sc.Target && declaredText(at) && o.Like == nil && o.Task != Numbers && (o.Group == "" || o.Task == tabletask.GuessWithoutRanking):
 			last = append(last, field{Name: f.names[at], Text: true, Verbatim: true, settled: true})
 		case sc.Target:
 			last = append(last, o.targetField(f.names[at], kind(at)))

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gorun-ml/gorun/internal/ml/tabletask"
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
@@ -99,7 +100,7 @@ func (sc *schema) decide(k int, seen *findings, o *Options) {
 	large := kind == Number && !t.saw(sawInfinite) && (signs&text.Rounded != 0 || !f.Text && seen.fields.magnitude(k) >= text.Exact)
 	f.padded = fits && kind == Number && signs&(text.Padded|text.Nondigit) == text.Padded && !f.numbered
 	switch {
-	case target && (o.Task == Numbers || sc.Group != ""):
+	case target && (o.Task == Numbers || sc.mayRank(o) && fits):
 		fits, f.padded = true, false
 	case f.padded:
 		fits = false
@@ -120,6 +121,11 @@ func (sc *schema) decide(k int, seen *findings, o *Options) {
 	if f.Kind, f.Text = kind, !fits; f.Text {
 		f.Kind = Number
 	}
+}
+
+// mayRank reports whether a numeric target is read as relevance grades, and never as classes.
+func (sc *schema) mayRank(o *Options) bool {
+	return sc.Group != "" && o.Task != tabletask.GuessWithoutRanking
 }
 
 // commonest returns the most frequent kind of value, such as number or date, among the cells of field k. The result

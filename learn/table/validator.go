@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/gorun-ml/gorun/internal/ml/tabletask"
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
@@ -213,7 +214,8 @@ func (v *validator) target(k int, f *field) error {
 		if err := v.classes(k, f); err != nil {
 			return err
 		}
-	case v.o.Like == nil && v.o.Task == Guess && v.Group == "" && !t.Over && (f.Kind == Number || f.Kind == Boolean) &&
+	case v.o.Like == nil && (v.o.Task == Guess || v.o.Task == tabletask.GuessWithoutRanking) && !v.mayRank(v.o) &&
+		!t.Over && (f.Kind == Number || f.Kind == Boolean) &&
 		f.Spelling.Unit == "" && !slices.ContainsFunc(t.Distinct, func(v float32) bool { return !isWhole(v) }):
 		var classes []string
 		for _, value := range slices.Sorted(slices.Values(t.Distinct)) {

@@ -22,7 +22,7 @@ func objectiveFor(t *table.Table, o Options) (string, error) {
 	name, classes := o.Objective, target.Categories != nil
 	switch {
 	case name != "":
-	case t.Groups() > 0:
+	case t.Groups() > 0 && !classes:
 		name = Rank
 	case len(target.Categories) > 2:
 		name = Softmax
@@ -102,7 +102,7 @@ func (r *rows) checkTargets(t executor, objective string, of *table.Table, which
 		fits, remedy = func(y float32) bool { return y >= 0 }, "counts, which are not negative"
 	case Rank:
 		fits = func(y float32) bool { return y >= 0 && y <= bestGrade && y == float32(int(y)) }
-		remedy = fmt.Sprintf("grades, which are whole numbers from 0 to %d", bestGrade)
+		remedy = fmt.Sprintf("grades, which are whole numbers from 0 to %d: to predict numbers instead, choose the objective %s", bestGrade, Squared)
 	default:
 		return nil
 	}

@@ -28,8 +28,8 @@ const (
 
 // Options configures Fit. The zero value is valid.
 type Options struct {
-	// Objective is the loss function. The default is Rank for a table with groups, Logistic for two classes,
-	// Softmax for more, and Squared otherwise.
+	// Objective is the loss function. The default is Logistic for two classes and Softmax for more. For a numeric
+	// target, it is Rank if the table has groups, and Squared otherwise.
 	Objective string
 	// Delta is the error at which the Huber loss changes from quadratic to linear. The default is the target's mean
 	// absolute deviation.

@@ -48,7 +48,6 @@ func (l *learnOptions) crossValidate(s *worker.Session, t *table.Table) (*crossV
 	result := &crossValidation{Folds: len(folds), Metrics: map[string]foldMetric{}}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		result.Metrics[name] = summarizeFolds(values[name])
-		s.Report("val_"+name, result.Metrics[name].Mean) // otherwise the job's verdict would have the last fold's value
 	}
 	return result, nil
 }

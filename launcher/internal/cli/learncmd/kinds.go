@@ -85,5 +85,8 @@ func (in *fitState) save(s *worker.Session, m learn.Model) error {
 	if in.trial {
 		return nil
 	}
+	if err := in.reportMetrics(s); err != nil {
+		return err
+	}
 	return learn.SaveValidated(s, in.result.Bundle, in.opened, in.rawTrain, in.rawHeld, append(in.chain, m)...)
 }

@@ -41,9 +41,10 @@ var (
 // learnCommand returns the gorun learn command. It accepts some of the job flags.
 func learnCommand(env *cli.Env) *cobra.Command {
 	var names []string
-	long := `Train a classical model on CSV, Parquet, libsvm or NPY files, and add it to
-BUNDLE for gorun predict and gorun serve. The result does not depend on the
-number of ranks or on failures. gorun learn KIND --help lists each KIND's flags.
+	long := `Train a classical model on CSV, JSON Lines, Parquet, xlsx, libsvm or NPY files,
+and add it to BUNDLE for gorun predict and gorun serve. The result does not
+depend on the number of ranks or on failures. gorun learn KIND --help lists
+each KIND's flags.
 `
 	cmd := &cobra.Command{
 		Use: "learn KIND FILE... -o BUNDLE [flags]", Short: "Train boosted trees, linear models and more on tabular data",
@@ -73,9 +74,9 @@ func kindCommand(env *cli.Env, k kind) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: k.name + " FILE... -o BUNDLE [flags]", Short: k.short, Example: k.example, Args: cobra.ArbitraryArgs, DisableFlagsInUseLine: true,
 		Long: k.short + `.
-FILE is a CSV, Parquet, libsvm or NPY file, a directory or a glob pattern. Job
-flags for hosts, fault tolerance and monitoring also apply, such as --min-np,
---verdict and --listen: see gorun --help-all.`,
+FILE is a CSV, JSON Lines, Parquet, xlsx, libsvm or NPY file, a directory or a
+glob pattern. Job flags for hosts, fault tolerance and monitoring also apply,
+such as --min-np, --verdict and --listen: see gorun --help-all.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			l.files = args
 			return runLearn(env, cmd, l)

@@ -20,9 +20,10 @@ type linearLearner struct {
 	flagSet *pflag.FlagSet
 }
 
-func (o *linearLearner) flags(f *pflag.FlagSet, _ *table.Options) {
+func (o *linearLearner) flags(f *pflag.FlagSet, t *table.Options) {
 	o.flagSet = f
 	f.StringVar((*string)(&o.Loss), "objective", "", "`LOSS`: squared, huber, poisson, logistic or\nsoftmax (default: chosen from the target)")
+	f.StringVar(&t.Group, "group", "", "`COLUMN` whose groups stay together in validation")
 	f.Float64Var(&o.L1, "l1", 0, "L1 `PENALTY` on the coefficients")
 	f.Float64Var(&o.L2, "l2", 0, "L2 `PENALTY` on half the squared coefficients")
 	f.Float64Var(&o.Delta, "delta", 0, "`ERROR` above which the Huber loss is linear\n(default 1)")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/gorun-ml/gorun/internal/ml/tabletask"
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/launcher/internal/cli/cmdline"
 	"github.com/gorun-ml/gorun/learn/table"
@@ -127,6 +128,12 @@ func (l *learnOptions) check() error {
 	}
 	l.table.Task = cmp.Or(task, wanted)
 	_, grows := l.learner.(*treesLearner)
+	if l.table.Group != "" && !grows { // only trees rank
+		if l.folds == 0 && fraction == 0 {
+			return errors.New("--group only affects --cross-validate and --validate with a fraction: add one of them, or use --ignore")
+		}
+		l.table.Task = cmp.Or(l.table.Task, tabletask.GuessWithoutRanking)
+	}
 	l.table.Infinite = grows && !l.preprocess.Scale && !l.preprocess.Impute && l.preprocess.Select == "" // these steps compute means
 	conventions := text.Conventions{Decimal: l.table.Decimal, DateOrder: l.table.DateOrder}
 	return cmp.Or(l.rejectZeros(), conventions.Check(), err, l.preprocess.check(), bundle.CheckName(l.output))

@@ -27,7 +27,7 @@ func (o *treesLearner) flags(f *pflag.FlagSet, t *table.Options) {
 	f.StringVar(&o.Objective, "objective", "", "`LOSS`: squared, huber, quantile, poisson,\nlogistic, softmax or rank (default: by target)")
 	f.Float64Var(&o.Delta, "delta", 0, "`ERROR` above which the Huber loss is linear")
 	f.Float64Var(&o.Quantile, "quantile", 0, "`LEVEL` for --objective quantile (default 0.5)")
-	f.StringVar(&t.Group, "group", "", "`COLUMN` that groups rows for ranking")
+	f.StringVar(&t.Group, "group", "", "`COLUMN` that groups rows for validation and\nranking; a numeric target is ranked by default")
 	f.Float64Var(&o.L1, "l1", 0, "L1 `PENALTY` on leaf values")
 	f.Float64Var(&o.L2, "l2", 0, "L2 `PENALTY` on leaf values")
 	f.Float64Var(&o.LeastWeight, "least-weight", 1, "minimum `SUM` of hessians in a leaf; if unset,\nscaled by a typical row weight")
@@ -62,6 +62,10 @@ func (o *treesLearner) fit(s *worker.Session, in *fitState) error {
 	options.Validation, options.Seed = in.held, in.seed
 	if !o.flagSet.Changed("least-weight") {
 		options.LeastWeight = 0 // 0 selects a default that scales with the row weights
+	}
+	if target, _ := in.train.Target(); o.Objective == "" && o.flagSet.Changed("group") && target.Categories == nil && !in.trial {
+		s.Log("note: --group with a numeric target trains a ranker (--objective rank): " +
+			"to only keep groups together in validation, pass --task classes or --objective squared")
 	}
 	m, err := trees.Fit(s, in.train, options)
 	if err != nil {

@@ -111,11 +111,11 @@ func (g Group) Processors() float64 {
 }
 
 // Memory returns the tightest memory limit of the group and its ancestors, and the amount still available, in
-// bytes. Both are 0 if there is no limit. Inactive page cache counts as available, because the kernel reclaims it.
+// bytes. Both are 0 if there is no limit. Page cache counts as available, because the kernel reclaims it.
 func (g Group) Memory() (limit, free uint64) {
-	files, usage, cached := "memory.max", "memory.current", "inactive_file"
+	files, usage, prefix := "memory.max", "memory.current", ""
 	if g.v1 {
-		files, usage, cached = "memory.limit_in_bytes", "memory.usage_in_bytes", "total_inactive_file"
+		files, usage, prefix = "memory.limit_in_bytes", "memory.usage_in_bytes", "total_"
 	}
 	most, left := math.Inf(1), math.Inf(1)
 	for _, dir := range g.dirs {
@@ -125,7 +125,8 @@ func (g Group) Memory() (limit, free uint64) {
 		}
 		most = min(most, n)
 		if used, ok := number(dir, usage); ok {
-			left = min(left, max(n-used+statistic(dir, cached), 0))
+			cached := statistic(dir, prefix+"inactive_file") + statistic(dir, prefix+"active_file")
+			left = min(left, max(n-used+cached, 0))
 		}
 	}
 	if math.IsInf(most, 1) {

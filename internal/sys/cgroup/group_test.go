@@ -53,6 +53,8 @@ func TestMemoryOfControlGroups(t *testing.T) {
 		limit, free uint64
 	}{
 		"version 2": {groups(t, false, []string{"memory.max", "1000", "memory.current", "600", "memory.stat", "anon 300\ninactive_file 200"}), 1000, 600},
+		"version 2, a model file that was read twice": {groups(t, false,
+			[]string{"memory.max", "1000", "memory.current", "900", "memory.stat", "anon 450\ninactive_file 10\nactive_file 440"}), 1000, 550},
 		"version 2, the group around has less left": {groups(t, false,
 			[]string{"memory.max", "1000", "memory.current", "100"},
 			[]string{"memory.max", "2000", "memory.current", "1950"}, nil), 1000, 50},

@@ -22,13 +22,23 @@ func Budget(processes int) (bytes int64, limit string) {
 	runtime.ReadMemStats(&m)
 	idle := int64(m.HeapSys - m.HeapAlloc)
 	heap := int64(m.HeapAlloc) + min(idle, max(idle/4, 32<<20)) // the idle heap is fragmented, so large slices can use only part of it
+	if left, name := rlimitLeft(); left < bytes-heap {
+		bytes, limit = left+heap, name
+	}
+	return bytes, limit
+}
+
+// rlimitLeft returns how many more bytes the process's rlimits let it map, and names the tightest one. It returns
+// math.MaxInt64 if there is no limit.
+func rlimitLeft() (bytes int64, limit string) {
+	bytes = math.MaxInt64
 	limits, _ := os.ReadFile("/proc/self/limits")
 	status, _ := os.ReadFile("/proc/self/status")
 	for _, l := range [][3]string{{"Max address space", "VmSize:", "ulimit -v"}, {"Max data size", "VmData:", "ulimit -d"}} {
 		allowed, limited := numberAfter(limits, l[0])
 		usedKiB, _ := numberAfter(status, l[1])
 		const arena = 64 << 20 // the heap grows by this much address space at a time
-		if left := max(allowed-usedKiB<<10-arena, 0) + heap; limited && left < bytes {
+		if left := max(allowed-usedKiB<<10-arena, 0); limited && left < bytes {
 			bytes, limit = left, l[2]
 		}
 	}

@@ -1,4 +1,5 @@
-// Package ram reports how much memory is available to a job on this host, and requests huge pages.
+// Package ram reports how much memory is available to a process, checks large allocations against it, and lends
+// working memory within it.
 package ram
 
 import (

@@ -1,0 +1,13 @@
+//go:build unix
+
+package ram
+
+import "golang.org/x/sys/unix"
+
+// mapMemory allocates memory outside the Go heap. Unlike the heap, it can fail without ending the process, and
+// unmapMemory returns both its pages and its address space at once.
+func mapMemory(bytes int) ([]byte, error) {
+	return unix.Mmap(-1, 0, bytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
+}
+
+func unmapMemory(memory []byte) { _ = unix.Munmap(memory) } // fails only for memory that is not mapped

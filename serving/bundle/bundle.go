@@ -34,6 +34,7 @@ import (
 	"strconv"
 
 	"github.com/gorun-ml/gorun/internal/storage/store"
+	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/serving/baseline"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
@@ -122,7 +123,13 @@ func ReadExact(dir string, number int, sum string) ([]byte, error) {
 }
 
 func readModel(dir string, number int) ([]byte, error) {
-	file, err := os.ReadFile(filepath.Join(dir, filepath.FromSlash(ModelFile(number))))
+	path := filepath.Join(dir, filepath.FromSlash(ModelFile(number)))
+	if info, err := os.Stat(path); err == nil {
+		if err := ram.Check(info.Size()); err != nil {
+			return nil, fmt.Errorf("bundle %s: %s %w: allow more memory", dir, ModelFile(number), err)
+		}
+	}
+	file, err := os.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("bundle %s: %w", dir, err)
 	}

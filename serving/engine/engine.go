@@ -2,15 +2,21 @@
 // inference engine of `gorun serve`. Start with [Open] or [Load].
 //
 // In `gorun serve` and in the ranks of a job, a run also uses idle cores. In other programs it uses one thread.
+//
+// All engines of a process share their working memory. A run takes what its intermediate results need at their peak,
+// and waits or fails if the host, the cgroup or an rlimit doesn't leave that much.
 package engine
 
 import (
 	"errors"
+	"fmt"
 	"math/bits"
 
 	"github.com/gorun-ml/gorun/internal/formats/nearest"
+	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/serving"
-	answers "github.com/gorun-ml/gorun/serving/internal/answer"
+	"github.com/gorun-ml/gorun/serving/internal/answer"
+	"github.com/gorun-ml/gorun/serving/internal/perrow"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/op"
 )
@@ -18,9 +24,9 @@ import (
 // An Engine is a loaded model that is ready for inference. It must be used by one goroutine at a time. Clone
 // creates additional engines that share the weights.
 type Engine struct {
-	model    *loaded
-	compiled map[string]*compiled // keyed by input shapes
-	last     *compiled
+	model *loaded
+	work  op.Workspace
+	last  instance
 }
 
 // An Opener creates an engine from the contents of a model file, using this package or another runtime.
@@ -29,6 +35,9 @@ type Opener func(file []byte) (serving.Engine, error)
 // Open is the Opener for the built-in engine. A nearest-neighbor model is served from the search graph embedded in
 // it.
 func Open(file []byte) (serving.Engine, error) {
+	if err := ram.Check(int64(len(file))); err != nil {
+		return nil, fmt.Errorf("loading the model %w: allow more memory", err)
+	}
 	m, err := onnx.Parse(file)
 	if err != nil {
 		return nil, err
@@ -51,14 +60,12 @@ func Load(m *onnx.Model) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	answers.Annotate(m, l.outputs)
-	return &Engine{model: l, compiled: make(map[string]*compiled)}, nil
+	answer.Annotate(l.onnx, l.outputs)
+	return &Engine{model: l}, nil
 }
 
 // Clone returns another engine for the same model.
-func (e *Engine) Clone() serving.Engine {
-	return &Engine{model: e.model, compiled: make(map[string]*compiled)}
-}
+func (e *Engine) Clone() serving.Engine { return &Engine{model: e.model} }
 
 // Inputs returns the specs of the model's inputs.
 func (e *Engine) Inputs() []serving.Spec { return e.model.inputs }
@@ -70,63 +77,67 @@ func (e *Engine) Outputs() []serving.Spec { return e.model.outputs }
 // different clients must not be batched together.
 func (e *Engine) Mixes() bool { return e.model.mixes() }
 
-// Run runs the model on a batch. The result is newly allocated.
-func (e *Engine) Run(in []serving.Tensor) ([]serving.Tensor, error) {
-	switch e.model.mode {
-	case whole, perRequest:
-		return e.run(in, 0, 0)
-	case single:
-		return e.runRowByRow(in)
+// Run runs the model on a batch. The result is newly allocated. A large batch is computed in parts, unless its rows
+// depend on each other. What cannot be divided and doesn't fit into memory gets a [serving.BadRequest].
+func (e *Engine) Run(in []serving.Tensor) (out []serving.Tensor, err error) {
+	if e.model.mixes() {
+		out, err = e.run(in, 0, 0)
+	} else {
+		out, err = e.runInParts(in)
 	}
-	// Pad the batch to a power of two, so that few sizes need compiling. The padding is dropped from the output.
-	rows := in[0].Rows()
-	return e.run(in, rows, 1<<bits.Len(uint(rows-1)))
+	if short := (*ram.ShortageError)(nil); errors.As(err, &short) {
+		err = &serving.BadRequest{Err: fmt.Errorf("input %s of shape %v %w: use a smaller input, or allow more memory", in[0].Name, in[0].Shape, short)}
+	}
+	return out, err
 }
 
-// runRowByRow runs the model on each row separately.
-func (e *Engine) runRowByRow(in []serving.Tensor) (out []serving.Tensor, err error) {
+// Batching stops paying long before memory runs out.
+const (
+	partBytes   = 128 << 20 // the working memory at which a batch is divided
+	paddedBytes = 256 << 10 // the working memory of a row above which padding costs more than a further run
+)
+
+// runInParts runs the model on independent rows. Every part has a power of two of rows, so that few sizes need
+// compiling. Cheap rows are padded to reach it.
+func (e *Engine) runInParts(in []serving.Tensor) (out []serving.Tensor, err error) {
 	rows := in[0].Rows()
-	one := make([]serving.Tensor, len(in))
-	for r := range rows {
-		for i, t := range in {
-			one[i] = t.Part(r, r+1)
+	if rows == 1 {
+		return e.run(in, 1, 1)
+	}
+	most, pad := 1, false
+	if e.model.mode == batched {
+		two, err := e.model.program(in, 2)
+		if err == nil {
+			row := max(two.workingBytes()/2, 1)
+			most, pad = floorPowerOfTwo(int(max(partBytes/row, 1))), row <= paddedBytes
 		}
-		answer, err := e.run(one, 1, 1)
+	}
+	part := make([]serving.Tensor, len(in))
+	for at := 0; at < rows; {
+		n := min(most, rows-at)
+		if !pad {
+			n = floorPowerOfTwo(n)
+		}
+		for i := range in {
+			part[i] = in[i].Part(at, at+n)
+		}
+		result, err := e.run(part, n, floorPowerOfTwo(2*n-1))
+		if n > 1 && errors.As(err, new(*ram.ShortageError)) {
+			most = floorPowerOfTwo(n - 1)
+			continue
+		}
+		if err == nil {
+			out, err = perrow.Append(out, result, rows)
+		}
 		if err != nil {
 			return nil, err
 		}
-		if out == nil {
-			out = answer
-			continue
-		}
-		for i := range out {
-			out[i].Data = append(out[i].Data, answer[i].Data...)
-			out[i].Shape[0]++
-		}
+		at += n
 	}
 	return out, nil
 }
 
-// run runs the model once. It pads the inputs to a batch size of padded, and truncates the outputs to the given
-// number of rows. If rows is 0, the tensors are used without padding.
-func (e *Engine) run(in []serving.Tensor, rows, padded int) ([]serving.Tensor, error) {
-	texts := texts{known: e.model.constants}
-	c, err := e.prepare(in, padded, &texts)
-	if err != nil {
-		return nil, err
-	}
-	var unknown *op.IndexError
-	if err := c.step.Run(op.Draw{}, nil); errors.As(err, &unknown) {
-		return nil, &serving.BadRequest{Err: unknown}
-	} else if err != nil {
-		return nil, err
-	}
-	out := make([]serving.Tensor, len(e.model.outputs))
-	for i, s := range e.model.outputs {
-		out[i] = c.output(i, s, rows, &texts)
-	}
-	return out, nil
-}
+func floorPowerOfTwo(n int) int { return 1 << (bits.Len(uint(n)) - 1) }
 
 // Mixes reports whether m's output for one row may depend on other rows in the batch. It also returns true if this
 // engine cannot load m.
@@ -136,24 +147,3 @@ func Mixes(m *onnx.Model) bool {
 }
 
 func (l *loaded) mixes() bool { return l.mode == whole || l.mode == perRequest }
-
-// prepare returns the compiled program for a request, with the request's data copied into its inputs.
-func (e *Engine) prepare(in []serving.Tensor, rows int, texts *texts) (*compiled, error) {
-	if e.model.mode == perRequest {
-		c, err := e.compileForRequest(in, texts)
-		if err != nil {
-			return nil, &serving.BadRequest{Err: err}
-		}
-		return c, nil
-	}
-	c, err := e.program(in, rows)
-	if err != nil {
-		return nil, err
-	}
-	for i, t := range in {
-		if err := fill(c.in[i], c.In[i].Type, t, texts); err != nil {
-			return nil, &serving.BadRequest{Err: err}
-		}
-	}
-	return c, nil
-}

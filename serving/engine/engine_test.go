@@ -44,8 +44,8 @@ func TestWhatTheEngineCanNotRunIsNamed(t *testing.T) {
 		}
 	}
 	for want, spoil := range map[string]func(m *onnx.Model){
-		"input x has shape [2 1099511627776 1099511627776]": func(m *onnx.Model) { m.Inputs[0].Shape = []onnx.Dim{{Name: "rows"}, {Size: 1 << 40}, {Size: 1 << 40}} },
-		"node n (Conv): the result has shape [2 1 2097156 2097156]": func(m *onnx.Model) {
+		"input x: shape [2 1099511627776 1099511627776]": func(m *onnx.Model) { m.Inputs[0].Shape = []onnx.Dim{{Name: "rows"}, {Size: 1 << 40}, {Size: 1 << 40}} },
+		"node n (Conv): the result: shape [2 1 2097156 2097156]": func(m *onnx.Model) {
 			m.Inputs[0].Shape = []onnx.Dim{{Name: "rows"}, {Size: 1}, {Size: 4}, {Size: 4}}
 			m.Tensors = []onnx.Tensor{{Name: "w", Type: onnx.Float32, Shape: []int{1, 1, 1, 1}, Data: make([]byte, 4)}}
 			m.Nodes[0].Op, m.Nodes[0].In = "Conv", []string{"x", "w"}

@@ -1,10 +1,12 @@
 package engine
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
 	"sync"
+	"unsafe"
 
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/onnx"
@@ -20,9 +22,10 @@ type loaded struct {
 	inputs    []serving.Spec
 	outputs   []serving.Spec
 	mode      batchMode
+	weights   map[*float32]bool // the constants of a trial translation, which are mostly shared by all programs
 
 	mu       sync.Mutex
-	programs map[string]*translate.Program // keyed by input shapes
+	programs []*compiled // the most recently used first
 }
 
 // batchMode describes how a model processes the rows of a batch.
@@ -37,13 +40,19 @@ const (
 
 func load(m *onnx.Model) (*loaded, error) {
 	m = translate.Simplify(m)
-	l := &loaded{onnx: m, programs: make(map[string]*translate.Program)}
+	l := &loaded{onnx: m, weights: make(map[*float32]bool)}
+	// The caller may change its model later. If it has dropped the model, each original is garbage once it is copied.
+	for i := range m.Tensors {
+		m.Tensors[i].Data = bytes.Clone(m.Tensors[i].Data) // Simplify has copied the list
+	}
 	var err error
 	if l.constants, err = translate.NewConstants(m); err != nil {
 		return nil, err
 	}
-	for i := range m.Tensors {
-		m.Tensors[i].Data = nil // the constants have their own copy, and Simplify has copied the list
+	for i, t := range m.Tensors {
+		if t.Type != onnx.String && t.Type != onnx.Int64 && t.Type != onnx.Int32 { // these may be class labels
+			m.Tensors[i].Data = nil // so that the constants can replace it with a packed form
+		}
 	}
 	declared, err := declared(m)
 	if err != nil {
@@ -160,6 +169,9 @@ func sized(declared []onnx.Value, rows, open int) []translate.Input {
 // again with other input sizes and compares the output shapes.
 func (l *loaded) declare(declared []onnx.Value, p *translate.Program, open [2]int) error {
 	l.inputs, l.outputs = specs(declared, l.mode != whole), nil
+	for _, t := range p.Tensors {
+		l.weights[unsafe.SliceData(t.Data)] = true
+	}
 	other := p
 	if l.mode == whole && rowsOf(declared) == serving.Open || open[0] != open[1] {
 		rows := map[batchMode]int{batched: 2, single: 1, whole: 0}[l.mode]

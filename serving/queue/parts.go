@@ -3,10 +3,14 @@ package queue
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/perrow"
 )
+
+// responseCopies is the memory that a response takes, as a multiple of the size of its tensors. JSON takes three times as
+// much as float32, and its buffer is copied as it grows.
+const responseCopies = 8
 
 // inParts splits a request that exceeds the batch size and runs the parts in sequence, so that other requests can
 // run in between.
@@ -23,20 +27,14 @@ func (q *Queue) inParts(ctx context.Context, in []serving.Tensor, rows int) (out
 			part[i] = in[i].Part(at, at+n)
 		}
 		answer, err := q.run(ctx, part, n)
+		if err == nil && out == nil {
+			err = perrow.CheckMemory(answer, responseCopies*float64(rows)/float64(n))
+		}
+		if err == nil {
+			out, err = perrow.Append(out, answer, rows)
+		}
 		if err != nil {
 			return nil, err
-		}
-		if out == nil {
-			out = answer
-			for i := range out { // allocate the full outputs once
-				out[i].Shape = slices.Clone(out[i].Shape)
-				out[i].Data = append(make([]byte, 0, len(out[i].Data)*(rows/n+1)), out[i].Data...)
-			}
-			continue
-		}
-		for i := range out {
-			out[i].Data = append(out[i].Data, answer[i].Data...)
-			out[i].Shape[0] += answer[i].Shape[0]
 		}
 	}
 	return out, nil

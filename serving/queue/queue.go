@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/perrow"
 )
 
 // Errors that servers map to a response status.
@@ -91,7 +92,11 @@ func (q *Queue) Run(ctx context.Context, given []serving.Tensor) ([]serving.Tens
 	if rows > q.most && q.inputs[0].Batched() {
 		return q.inParts(ctx, in, rows)
 	}
-	return q.run(ctx, in, rows)
+	out, err := q.run(ctx, in, rows)
+	if err == nil {
+		err = perrow.CheckMemory(out, responseCopies)
+	}
+	return out, err
 }
 
 // run computes a request that fits in one batch.

@@ -218,3 +218,22 @@ func TestALargeRequestIsComputedInParts(t *testing.T) {
 		t.Errorf("the parts have %v rows, want 2, 2 and 1", m.rows)
 	}
 }
+
+// inflater answers each row with 8 MiB.
+type inflater struct{ reverser }
+
+func (m *inflater) Run(in []serving.Tensor) ([]serving.Tensor, error) {
+	rows := in[0].Rows()
+	m.rows = append(m.rows, rows)
+	return []serving.Tensor{{Name: "y", Type: serving.UINT8, Shape: []int{rows, 8 << 20}, Data: make([]byte, rows<<23)}}, nil
+}
+
+func TestAnswerBeyondMemoryIsRefusedAfterOneBatch(t *testing.T) {
+	m := &inflater{}
+	q := New([]serving.Model{m}, 1, 16, nil)
+	defer q.Close()
+	_, err := q.Run(t.Context(), rows(make([]byte, 3<<21)...)) // 16 TiB
+	if !errors.As(err, new(*serving.BadRequest)) || len(m.rows) != 1 {
+		t.Errorf("%v after %d batches, want a refusal after one", err, len(m.rows))
+	}
+}

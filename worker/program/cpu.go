@@ -26,6 +26,13 @@ func (c CPU) Load(p *Program) (Step, error) {
 	return load(p, arena[:p.Kept], arena[p.Kept:], c.workspace()), nil
 }
 
+// LoadOn is like Load, but uses the caller's memory, which programs that never run at the same time can share. arena
+// must have at least p.Arena elements, and should be aligned to 64 bytes.
+func (c CPU) LoadOn(p *Program, arena []float32, work *op.Workspace) Step {
+	work.Product.BFloat16 = c.BFloat16
+	return load(p, arena[:p.Kept], arena[p.Kept:p.Arena], work)
+}
+
 func (c CPU) workspace() *op.Workspace {
 	work := new(op.Workspace)
 	work.Product.BFloat16 = c.BFloat16

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"unsafe"
 
+	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/program"
 )
@@ -61,7 +62,7 @@ func (g *graph) move(o op.Op, in ...Value) (Value, error) {
 // operand's axes to the result's axes (see tiesOf).
 func (g *graph) run(o op.Op, out Value, ties [][]int, in ...Value) (Value, error) {
 	if err := g.fits(out); err != nil {
-		return out, fmt.Errorf("the result has %w", err)
+		return out, fmt.Errorf("the result: %w", err)
 	}
 	constant := true
 	for _, v := range in {
@@ -85,7 +86,8 @@ func (g *graph) run(o op.Op, out Value, ties [][]int, in ...Value) (Value, error
 
 // fold performs constant folding: it evaluates o on the constant operands in. If o is an operator of package op and
 // the operands come from the model's own constants, the result is cached for all translations of the model, so that
-// a weight is transposed only once, for example.
+// a weight is transposed only once, for example. A result that the first translation didn't need depends on the input
+// shapes, as a slice of position embeddings does. It is not cached, because every new shape would add one.
 func (g *graph) fold(o op.Op, out Value, in []Value) (Value, error) {
 	if _, ok := o.(op.Alias); ok {
 		out.data, out.kept = in[0].data, in[0].kept
@@ -96,24 +98,28 @@ func (g *graph) fold(o op.Op, out Value, in []Value) (Value, error) {
 	for _, v := range in {
 		out.kept = out.kept && v.kept
 	}
-	if !out.kept {
-		out.data = compute(o, out, in)
-		return out, nil
-	}
-	key := folded{op: o, a: unsafe.SliceData(in[0].data), shape: fmt.Sprint(in[0].Shape, out.Shape)}
-	if len(in) == 2 {
-		key.b = unsafe.SliceData(in[1].data)
-	}
-	g.constants.mu.Lock()
-	data, ok := g.constants.results[key]
-	g.constants.mu.Unlock()
-	if !ok {
-		data = compute(o, out, in)
+	var key folded
+	if out.kept {
+		key = folded{op: o, a: unsafe.SliceData(in[0].data), shape: fmt.Sprint(in[0].Shape, out.Shape)}
+		if len(in) == 2 {
+			key.b = unsafe.SliceData(in[1].data)
+		}
 		g.constants.mu.Lock()
-		g.constants.results[key] = data
+		out.data = g.constants.results[key]
+		g.constants.mu.Unlock()
+		if out.data != nil {
+			return out, nil
+		}
+	}
+	if err := ram.Check(4 * int64(out.stored().Size())); err != nil {
+		return out, fmt.Errorf("the result: shape %v %w", out.Shape, err)
+	}
+	out.data = compute(o, out, in)
+	if out.kept = out.kept && !g.constants.complete.Load(); out.kept {
+		g.constants.mu.Lock()
+		g.constants.results[key] = out.data
 		g.constants.mu.Unlock()
 	}
-	out.data = data
 	return out, nil
 }
 

@@ -203,7 +203,7 @@ func (g *graph) masked(n *onnx.Node, scores Value, past int) (Value, error) {
 	if left < 0 && right < 0 && lengths == nil {
 		return scores, nil
 	}
-	list := make([]int64, queries*keys) // position of each key relative to its query
+	list := allocate[int64](queries, keys) // position of each key relative to its query
 	for i := range list {
 		list[i] = int64(i%keys - i/keys - past)
 	}

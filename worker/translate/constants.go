@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"sync"
+	"sync/atomic"
 	"unsafe"
 
 	"github.com/gorun-ml/gorun/kernels"
@@ -19,7 +20,8 @@ import (
 // values that are computed from constants alone. All programs translated from the model share it. It is safe for
 // concurrent use.
 type Constants struct {
-	filters conv.Filters
+	filters  conv.Filters
+	complete atomic.Bool // a translation has finished, so results has all that doesn't depend on the input shapes
 
 	mu      sync.Mutex
 	byName  map[string]Value
@@ -37,13 +39,24 @@ type folded struct {
 	shape string
 }
 
-// NewConstants reads the constants of m.
+// NewConstants reads the constants of m. They may share the memory of m's initializers, which must then not change.
 func NewConstants(m *onnx.Model) (*Constants, error) {
 	c := &Constants{
 		byName: make(map[string]Value), packed: make(map[string]*packedWeight),
 		results: make(map[folded][]float32), number: make(map[string]int64),
 	}
-	return c, c.add(m)
+	rest := *m
+	rest.Tensors = nil
+	for _, t := range m.Tensors {
+		n, _ := onnx.Elements(t.Shape) // add reports an invalid shape
+		data := unsafe.Pointer(unsafe.SliceData(t.Data))
+		if t.Type == onnx.Float32 && n > 0 && len(t.Data) == 4*n && uintptr(data)%4 == 0 {
+			c.byName[t.Name] = Value{Type: t.Type, Shape: t.Shape, data: unsafe.Slice((*float32)(data), n)}
+		} else {
+			rest.Tensors = append(rest.Tensors, t)
+		}
+	}
+	return c, c.add(&rest)
 }
 
 // add reads the constants of a graph and its subgraphs.

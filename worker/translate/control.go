@@ -37,7 +37,7 @@ func (g *graph) inner(m *onnx.Model, inputs []Value) (out []Value, err error) {
 			out = append(out, v)
 		}
 	}
-	g.size, g.counted = within.size, within.counted
+	g.counted = within.counted
 	return out, err
 }
 

@@ -195,7 +195,7 @@ func enumerate(x []float32) {
 func (g *graph) copy(name string, out Value, ties [][]int, run func(c *op.Call), sources []int, in ...Value) (Value, error) {
 	counted := len(g.counted)
 	v, err := g.derive(name, out, ties, run, copied(run, out, in, sources...), in...)
-	if err == nil && g.training && v.rows == mixed && len(sources) == 1 {
+	if err == nil && v.rows == mixed && len(sources) == 1 {
 		if places, ok := g.withinRows(run, out, in); ok {
 			v.rows, g.counted = first, append(g.counted[:counted], constant{data: places, count: 1})
 		}

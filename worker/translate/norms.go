@@ -163,7 +163,7 @@ func batchNorm(g *graph, n *onnx.Node) error {
 		return g.normalized(n, in)
 	}
 	zeros := func(s ...int) Value {
-		return constantOf(onnx.Float32, s, make([]float32, op.Shape(s).Size())...)
+		return constantOf(onnx.Float32, s, allocate[float32](s...)...)
 	}
 	in = append([]Value{x, zeros(s[0]), zeros(3, s[1])}, in[1:]...)
 	o := op.BatchNorm{Eps: float(n, "epsilon", 1e-5)}

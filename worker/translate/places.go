@@ -266,7 +266,7 @@ func trilu(g *graph, n *onnx.Node) error {
 
 // diagonal returns a boolean matrix that is true where f(i, j) is.
 func diagonal(s op.Shape, f func(i, j int) bool) Value {
-	list := make([]float32, s.Size())
+	list := allocate[float32](s...)
 	for at := range list {
 		list[at] = truth(f(at/s[1], at%s[1]))
 	}

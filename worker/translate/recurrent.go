@@ -134,7 +134,7 @@ func (g *graph) recur(n *onnx.Node, gates int, newCell func(d *direction) cell) 
 // initial hidden and cell states, and peepholes.
 func (g *graph) states(n *onnx.Node, s sequences, rowsFirst bool) ([]Value, error) {
 	zeros := func(shape ...int) Value {
-		return constantOf(onnx.Float32, shape, make([]float32, op.Shape(shape).Size())...)
+		return constantOf(onnx.Float32, shape, allocate[float32](shape...)...)
 	}
 	lengths := constantOf(onnx.Int64, op.Shape{s.rows}, slices.Repeat([]int64{int64(s.steps)}, s.rows)...)
 	list := []Value{
@@ -238,7 +238,7 @@ func (s sequences) run(c *op.Call, cells []direction, newCell func(d *direction)
 	x, w, r, bias := c.In[0].Data, c.In[1].Data, c.In[2].Data, c.In[3].Data
 	lengths, states, memories, peepholes := numbers[int64](c.In[4].Data), c.In[5].Data, c.In[6].Data, c.In[7].Data
 	wide, size := s.gates*s.hidden, s.rows*s.hidden
-	given := make([]float32, s.steps*s.rows*wide)
+	given := allocate[float32](s.steps, s.rows, wide)
 	state, memory := make([]float32, size), make([]float32, size)
 	clear(c.Out.Data)
 	for k, d := range cells {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"unsafe"
 
+	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
@@ -135,6 +136,9 @@ func (g *graph) withinRows(run func(c *op.Call), out Value, in []Value) (places 
 	x, size := in[0].stored(), out.stored().Size()
 	if in[0].rows != first || size%g.rows != 0 || slices.ContainsFunc(in[1:], func(v Value) bool { return !v.isConstant() }) {
 		return nil, false
+	}
+	if err := ram.Check(4 * int64(x.Size()+size)); err != nil {
+		panic(err) // see allocate
 	}
 	numbered := slices.Clone(in)
 	numbered[0].data = memory(in[0].Shape.Size(), in[0].Held)

@@ -217,7 +217,7 @@ func gather(g *graph, n *onnx.Node) error {
 		if ids, err = g.as(ids, Whole); err != nil {
 			return err
 		}
-		places := make([]int, ids.Shape.Size())
+		places := allocate[int](ids.Shape...)
 		for i, k := range numbers[int64](ids.data) {
 			if places[i], err = axis(int(k), x.Shape[a]); err != nil {
 				return fmt.Errorf("index %d is out of range for axis %d of %v", k, a, x.Shape)

@@ -29,16 +29,11 @@ type Trace struct {
 	counted    []constant
 }
 
-// trainingLimitFactor raises the limit on the size of a model's intermediate results per sample (see Numbers) for
-// training, where the ONNX file is the user's own and therefore trusted.
-const trainingLimitFactor = 16
-
 // Trace translates the ONNX model m into differentiable operators, for the given inputs and a batch size of rows.
 // It uses the same operator table as Translate.
 func (t Training) Trace(m *onnx.Model, constants *Constants, inputs []Input, rows int) (*Trace, error) {
 	g := newGraph(m, constants, rows)
 	g.training, g.widen, g.at = true, t.Widen, &onnx.Node{}
-	g.most *= trainingLimitFactor
 	trace := &Trace{Builder: g.to}
 	for _, p := range t.Parameters {
 		v := Value{Type: onnx.Float32, Shape: p.Shape, learns: true, parameter: true, of: g.to.External(p.Name, p.Shape)}

@@ -13,6 +13,7 @@ package translate
 import (
 	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/op"
@@ -44,8 +45,8 @@ type Program struct {
 	counted []constant
 }
 
-// Numbers is the maximum total number of elements in all of a model's intermediate results, per sample (half a GiB
-// of float32). A model that needs more is assumed to be crafted to exhaust memory.
+// Numbers is the maximum length of a resized axis, and the maximum number of elements in one sample of a model that is
+// trained. Other sizes are limited only by the memory that the process may use.
 const Numbers = 1 << 27
 
 // maxIndexList is the maximum length of a precomputed list of indices.
@@ -78,6 +79,7 @@ func Translate(m *onnx.Model, constants *Constants, inputs []Input, rows int) (*
 		p.Apart = p.Apart && g.apart(v)
 	}
 	p.counted = g.counted
+	constants.complete.Store(true)
 	var err error
 	p.Program, err = g.to.Compile()
 	return p, err
@@ -87,11 +89,12 @@ func newGraph(m *onnx.Model, constants *Constants, rows int) *graph {
 	return &graph{
 		operators: operators, model: m, to: &program.Builder{}, constants: constants, values: make(map[string]Value), uses: uses(m), done: make(map[*onnx.Node]bool),
 		readers: make(map[string]*onnx.Node),
-		rows:    rows, most: max(rows, 1) * Numbers, entered: make(map[*float32]program.Value),
+		rows:    rows, entered: make(map[*float32]program.Value),
 	}
 }
 
-// nodes translates all nodes of the model.
+// nodes translates all nodes of the model. It forgets each value after its last use, so that constant folding keeps
+// only the results that are still needed.
 func (g *graph) nodes() error {
 	for i := range g.model.Nodes {
 		n := &g.model.Nodes[i]
@@ -99,10 +102,28 @@ func (g *graph) nodes() error {
 			g.readers[in] = n
 		}
 	}
+	unread, patterns := maps.Clone(g.uses), g.attentionPatterns()
 	for i := range g.model.Nodes {
-		if n := &g.model.Nodes[i]; !g.done[n] {
-			if err := g.node(n); err != nil {
-				return fmt.Errorf("node %s (%s): %w", n.Name, n.Op, err)
+		group := []*onnx.Node{&g.model.Nodes[i]}
+		if p := patterns[group[0]]; p != nil {
+			if group[0] != p.nodes[len(p.nodes)-1] {
+				continue // the mask and the values may not be translated yet
+			}
+			if err := g.fuseAttention(p); err != nil {
+				return fmt.Errorf("node %s (attention): %w", group[0].Name, err)
+			}
+			group = p.nodes
+		}
+		for _, n := range group {
+			if !g.done[n] {
+				if err := g.node(n); err != nil {
+					return fmt.Errorf("node %s (%s): %w", n.Name, n.Op, err)
+				}
+			}
+			for _, in := range n.In {
+				if unread[in]--; unread[in] == 0 {
+					delete(g.values, in)
+				}
 			}
 		}
 	}
@@ -120,8 +141,7 @@ type graph struct {
 	readers   map[string]*onnx.Node // the last reader of each value
 	done      map[*onnx.Node]bool   // nodes that were fused into an earlier node
 	rows      int
-	size      int // total elements of all results so far
-	most      int
+	largest   int                        // elements of the largest tensor that is known to fit into memory
 	entered   map[*float32]program.Value // constants that were added to the program
 	counted   []constant
 
@@ -133,7 +153,7 @@ type graph struct {
 func (g *graph) input(in Input) (Value, error) {
 	v := Value{Type: in.Type, Held: holds(in.Type), Shape: in.Shape}
 	if err := g.fits(v); err != nil {
-		return v, fmt.Errorf("input %s has %w", in.Name, err)
+		return v, fmt.Errorf("input %s: %w", in.Name, err)
 	}
 	if g.rows > 1 {
 		v.rows = first
@@ -145,17 +165,6 @@ func (g *graph) input(in Input) (Value, error) {
 	return v, nil
 }
 
-// fits adds the size of v to the total size of the model's intermediate results, and returns an error if that
-// exceeds the limit (see Numbers).
-func (g *graph) fits(v Value) error {
-	n, err := onnx.Elements(v.stored())
-	if err != nil || g.size+n > g.most {
-		return fmt.Errorf("shape %v: all results together are limited to %d elements per row", v.Shape, g.most/max(g.rows, 1))
-	}
-	g.size += n
-	return nil
-}
-
 // node translates n. It converts panics to errors, because translators panic on malformed nodes.
 func (g *graph) node(n *onnx.Node) (err error) {
 	translate, ok := g.operators[n.Op]
@@ -163,7 +172,11 @@ func (g *graph) node(n *onnx.Node) (err error) {
 		return fmt.Errorf("the operator %s is not supported", n.Op)
 	}
 	defer func() {
-		if why := recover(); why != nil {
+		switch why := recover().(type) {
+		case nil:
+		case error:
+			err = why
+		default:
 			err = fmt.Errorf("%v", why)
 		}
 	}()

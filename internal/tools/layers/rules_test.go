@@ -21,7 +21,7 @@ var architecture = rules{
 		}},
 		{"formats", "Checkpoints, datasets, ONNX files and model bundles", patterns{
 			"worker/{checkpoint,data}/...", "worker/internal/cut", "serving", "serving/{onnx,bundle,baseline}/...",
-			"serving/internal/{answer,numeric}", "internal/formats/...",
+			"serving/internal/{answer,numeric,perrow}", "internal/formats/...",
 		}},
 		{"network", "Collectives, their plans and cost models, and the control plane", patterns{
 			"collective/...", "topology/...", "internal/{control,rendezvous,cost}/...",

@@ -1,9 +1,12 @@
-// Package perrow checks whether a model's outputs can be divided among the rows of a request.
+// Package perrow checks whether a model's outputs can be divided among the rows of a request, and joins the outputs of
+// a request that was computed in parts.
 package perrow
 
 import (
 	"fmt"
+	"slices"
 
+	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/serving"
 )
 
@@ -23,6 +26,42 @@ func Check(m Model, out []serving.Tensor, rows int) error {
 		if t.Rows() != rows || rows > 1 && dynamic && fixed {
 			return fmt.Errorf("output %s has the shape %v, whose first dimension is not the batch dimension", t.Name, t.Shape)
 		}
+	}
+	return nil
+}
+
+// Append appends the outputs of a part of a request to those of the earlier parts, which are nil at first. rows is the
+// number of rows in the whole request. The first call allocates the whole outputs, or refuses the request if they don't
+// fit into memory.
+func Append(whole, part []serving.Tensor, rows int) ([]serving.Tensor, error) {
+	if whole != nil {
+		for i, t := range part {
+			whole[i].Data = append(whole[i].Data, t.Data...)
+			whole[i].Shape[0] += t.Shape[0]
+		}
+		return whole, nil
+	}
+	if part[0].Rows() == rows {
+		return part, nil
+	}
+	if err := CheckMemory(part, float64(rows)/float64(max(part[0].Rows(), 1))); err != nil {
+		return nil, err
+	}
+	for i, t := range part {
+		part[i].Shape = slices.Clone(t.Shape)
+		part[i].Data = append(make([]byte, 0, len(t.Data)*rows/max(t.Rows(), 1)), t.Data...)
+	}
+	return part, nil
+}
+
+// CheckMemory refuses a request if that many times the size of the tensors out doesn't fit into memory.
+func CheckMemory(out []serving.Tensor, times float64) error {
+	bytes := 0
+	for _, t := range out {
+		bytes += len(t.Data)
+	}
+	if err := ram.Check(int64(times * float64(bytes))); err != nil {
+		return &serving.BadRequest{Err: fmt.Errorf("the answer %v: use fewer rows at a time", err)}
 	}
 	return nil
 }

@@ -126,7 +126,7 @@ func runPredict(env *cli.Env, cmd *cobra.Command, o predictFlags, bundle, input 
 	if err != nil {
 		return cli.Refuse("predict", err)
 	}
-	open, err := o.engine.Opener(1)
+	open, err := o.engine.ConsumingOpener(1)
 	if err != nil {
 		return cli.Refuse("predict", err)
 	}

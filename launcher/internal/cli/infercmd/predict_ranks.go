@@ -47,7 +47,7 @@ func predictRankCommand() *cobra.Command {
 				if err != nil {
 					return worker.BadInput(err)
 				}
-				open, err := modelarg.Engine(plan.Engine).Opener(1)
+				open, err := modelarg.Engine(plan.Engine).ConsumingOpener(1)
 				if err != nil {
 					return worker.BadInput(err)
 				}

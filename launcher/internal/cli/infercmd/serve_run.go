@@ -32,7 +32,7 @@ func runServe(ctx context.Context, env *cli.Env, o serveFlags, args []string, po
 	}
 	threads := cmp.Or(o.text.Threads, launcher.Processors())
 	parallel.SetThreads(threads)
-	open, err := o.engine.Opener(max(threads/o.workers, 1))
+	open, err := o.engine.ConsumingOpener(max(threads/o.workers, 1))
 	if err != nil {
 		return cli.Refuse("serve", err)
 	}

@@ -7,13 +7,18 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"strings"
 	"syscall"
 
 	"github.com/spf13/pflag"
 
+	"github.com/gorun-ml/gorun/internal/formats/nearest"
+	"github.com/gorun-ml/gorun/internal/formats/onnxmove"
+	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/launcher/internal/cli"
+	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/engine/onnxruntime"
 )
@@ -70,6 +75,41 @@ func (c Engine) Opener(threads int) (engine.Opener, error) {
 	}
 	return nil, fmt.Errorf("--engine %s: %w: unpack a release of github.com/microsoft/onnxruntime "+
 		"and pass its library: --engine onnxruntime=FILE", c, err)
+}
+
+// ConsumingOpener is like Opener, but the function may destroy the contents of the file. A large model then needs
+// memory for its weights only once, even while it loads.
+func (c Engine) ConsumingOpener(threads int) (engine.Opener, error) {
+	if c == "" {
+		return openConsuming, nil
+	}
+	return c.Opener(threads)
+}
+
+// largeModel is the size of a model file above which its garbage is worth a collection.
+const largeModel = 8 << 20
+
+func openConsuming(file []byte) (serving.Engine, error) {
+	if len(file) < largeModel {
+		return engine.Open(file)
+	}
+	ram.LimitGarbage(os.Getenv("GOGC"))
+	defer ram.LimitGarbage(os.Getenv("GOGC"))
+	defer runtime.KeepAlive(file) // so that loading reuses its own garbage, and not the file's pages, which are released
+	m, err := onnxmove.Parse(file)
+	if err != nil {
+		return nil, err
+	}
+	if index, err := nearest.Read(m); err != nil {
+		return nil, err
+	} else if index != nil {
+		return index.Engine(), nil
+	}
+	e, err := engine.Load(m)
+	if err != nil {
+		return nil, err
+	}
+	return e, nil
 }
 
 // execDynamicBuild replaces this process with the gorun-onnxruntime executable next to it, which can load shared

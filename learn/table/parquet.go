@@ -56,6 +56,10 @@ func (f *file) openParquet(sc *schema, places []int, group int) (_ *parquetRows,
 		}
 		leaf := f.head.Leaves[at].Leaf
 		c := parquetCell{offset: f.head.Leaves[at].Offset, width: f.head.Leaves[at].Width, isText: k == len(sc.Fields) || sc.Fields[k].parses(f.kinds[at])}
+		if c.isText && f.head.Leaves[at].List {
+			r.close()
+			return nil, fmt.Errorf("column %q has lists, which can only be read as numbers: leave it out with --ignore", r.cursor.Leaves[leaf].Name)
+		}
 		selected, known := lists[leaf]
 		if !known || c.isText {
 			choose := r.cursor.Select

@@ -11,15 +11,17 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
+	"github.com/gorun-ml/gorun/serving/internal/rowinput"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
-// cells reads the input of a batch prediction for a tabular model, which looks up its columns by name. The input of
-// any other model is read through the interface source.
+// cells reads the input of a batch prediction, one part (a range of up to PartRows input rows) at a time.
 type cells interface {
-	// add reads the given part (a range of up to PartRows input rows) and appends its rows to the second argument.
-	add(part int, to *tabular.Rows) error
+	// add appends the rows of a part to the second argument.
+	add(part int, to *rowinput.Rows) error
+	// keep returns the cells of a part in each of the named columns, as JSON values.
+	keep(part int, columns []string) ([][]string, error)
 }
 
 // adoptTable sets the plan up to read its input by column name, if the bundle's preprocessing shows that the model
@@ -32,7 +34,7 @@ func (p *Plan) adoptTable(prepared *bundle.Preprocessing, inputs []serving.Spec)
 	return nil
 }
 
-// openCells returns a reader of the plan's input for a tabular model. The input must already have been scanned.
+// openCells returns a reader of the plan's input. The input must already have been scanned.
 func openCells(p *Plan) (cells, error) {
 	if p.cells != nil {
 		return p.cells, nil
@@ -41,7 +43,7 @@ func openCells(p *Plan) (cells, error) {
 		return nil, err
 	}
 	if p.Files != nil {
-		return openJoined(p, openCells)
+		return openJoined(p)
 	}
 	switch p.file.Format {
 	case tablefile.Parquet:
@@ -49,22 +51,26 @@ func openCells(p *Plan) (cells, error) {
 	case tablefile.NPY:
 		return openArrayCells(p)
 	case tablefile.JSONL:
-		return &jsonlSource{plan: p}, nil
+		return openJSONL(p)
 	case tablefile.Libsvm:
-		return libsvmSource{p}, nil
+		return libsvmCells{p}, nil
 	}
-	return openCSV(p, nil)
+	at, err := p.bind()
+	return csvCells{p, at}, err
 }
 
-// countCells sets p.Rows to the number of rows in one input file of a tabular model. For a text file, it also
+// countCells sets p.Rows to the number of rows in one input file. For a text file, it also
 // records the offset at which each part begins.
 func (p *Plan) countCells() error {
 	switch p.file.Format {
 	case tablefile.CSV:
-		return p.scanCSV(nil)
+		return p.scanCSV()
 	case tablefile.JSONL:
-		return p.scanJSONL(nil)
+		return p.scanJSONL()
 	case tablefile.Libsvm:
+		if !p.Tabular { // nothing says whether the first index is 0 or 1
+			return fmt.Errorf("%s is libsvm, which only models from gorun learn accept: give the rows as CSV, JSON Lines, Parquet or NPY", p.Input)
+		}
 		return p.scanLines(func([]byte) error { return nil })
 	}
 	p.Rows = p.head.Rows
@@ -111,7 +117,7 @@ func (p *Plan) planTable(strict bool) error {
 	if strict && len(p.Unseen) > 0 {
 		return fmt.Errorf("%s, %s: correct it, or omit --strict", p.Input, p.Unseen[0].Where())
 	}
-	return p.checkKeep(p.cells)
+	return p.checkKeep()
 }
 
 // absent adds the input file's name and a remedy to an error about model columns that the input lacks. It returns
@@ -120,10 +126,14 @@ func (p *Plan) absent(err error) error {
 	switch {
 	case err == nil:
 		return nil
+	case errors.As(err, new(*tabular.AbsentError)) && len(p.Columns) > 0 && !p.Tabular:
+		return fmt.Errorf("%s %w, only %.40q: correct --columns", p.Input, err, p.head.Names[:min(len(p.head.Names), 20)])
 	case errors.As(err, new(*tabular.AbsentError)) && len(p.Columns) > 0:
 		return fmt.Errorf("%s %w: correct --columns", p.Input, err)
 	case errors.As(err, new(*tabular.AbsentError)):
 		return fmt.Errorf("%s %w: add or rename columns, or use --columns to list the file's names for all model columns", p.Input, err)
+	case !p.Tabular:
+		return fmt.Errorf("%s %w: choose them with --columns", p.Input, err)
 	}
 	return fmt.Errorf("%s %w", p.Input, err)
 }
@@ -138,8 +148,8 @@ func (p *Plan) fillValues() (fill []float32) {
 	return fill
 }
 
-// collect reads one part (a range of up to PartRows input rows) for a tabular model, applying the plan's
-// replacements for missing values.
+// collect reads one part (a range of up to PartRows input rows), applying the plan's replacements for missing
+// values.
 func (p *Plan) collect(in cells, part int) (*tabular.Rows, error) {
 	rows := p.reader.Rows()
 	rows.Fill, rows.Spellings = p.fillValues(), p.Spellings
@@ -177,14 +187,6 @@ func (p *Plan) inRow(row int, err error) error {
 		return fmt.Errorf("%s, row %d, %w", p.Input, row+1, err)
 	}
 	return fmt.Errorf("%s, row %d: %w", p.Input, row+1, err)
-}
-
-func (s *csvSource) add(part int, to *tabular.Rows) error {
-	return s.each(part, func(fields []string) error { return to.Fields(s.at, fields) })
-}
-
-func (s *jsonlSource) add(part int, to *tabular.Rows) error {
-	return s.plan.eachLine(part, func(line []byte) error { return to.JSON(s.plan.file.Flatten(line, s.plan.OwnKeys)) })
 }
 
 // Cells reads a file as input for a tabular model, and passes its parsed rows to the callback in chunks of up to

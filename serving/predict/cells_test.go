@@ -76,7 +76,7 @@ func TestTheRowsOfATable(t *testing.T) {
 	got, _, err := answered(t, predict.Request{
 		Bundle: dir, Input: file(t, "in.csv", "y,b,c,d\n,AA,true,\n"), Columns: []string{"y", "b", "c", "d"}, Missing: []string{"5"}, Keep: []string{"y"},
 	}, "out.jsonl")
-	if want := `{"y":"","predicted_y":[10,2,2,10]}` + "\n"; err != nil || got != want {
+	if want := `{"y":null,"predicted_y":[10,2,2,10]}` + "\n"; err != nil || got != want {
 		t.Errorf("other names, and --missing: %q, %v; want %q", got, err, want)
 	}
 }

@@ -10,14 +10,15 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/internal/rowinput"
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
 // Classes reads each row's class index from the named column of a file, or from its only column.
 func Classes(path string, columns []string) ([]int, error) {
 	batches, err := Rows(path, columns, []serving.Spec{{Name: "label", Type: serving.FP32, Shape: []int{serving.Open}}})
-	if e := (*widthError)(nil); errors.As(err, &e) {
-		return nil, fmt.Errorf("%s has %d columns: select the class column with --label-column", path, e.columns)
+	if e := (*rowinput.WidthError)(nil); errors.As(err, &e) {
+		return nil, fmt.Errorf("%s has %d columns: select the class column with --label-column", path, e.Columns)
 	}
 	if err != nil {
 		return nil, err
@@ -45,7 +46,7 @@ func Labels(path, column string, labels []string) (found []string, err error) {
 	unseen, err := CellsAndUnseen(path, nil, about, input, func(_ *tabular.Reader, rows *tabular.Rows) error {
 		for cell := range slices.Chunk(rows.Input(0, rows.Len(), nil)[0].Data, 4) {
 			label := ""
-			if class := firstFloat(serving.FP32, cell); !math.IsNaN(class) {
+			if class := math.Float32frombits(binary.LittleEndian.Uint32(cell)); class == class {
 				label = labels[int(class)]
 			} else {
 				missing++

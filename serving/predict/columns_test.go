@@ -1,6 +1,7 @@
 package predict_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -64,12 +65,52 @@ func TestColumnsAreKept(t *testing.T) {
 	}
 }
 
+func TestKeptColumnsKeepTheirTypes(t *testing.T) {
+	id, note := int64(1<<60+1), "a"
+	columns := []parquet.Column{{Name: "id", Zero: &id}, {Name: "zip", Zero: ""}, {Name: "note", Zero: &note}, {Name: "x", Zero: 0.0}}
+	const want = `{"id":[1152921504606846977],"zip":["12"],"note":[null],"y":[2]}
+{"id":[null],"zip":["007"],"note":["a"],"y":[4]}
+`
+	dir := double(t, 1)
+	for _, input := range []string{
+		file(t, "in.csv", "id,zip,note,x\n1152921504606846977,12,,1\n,007,a,2\n"),
+		file(t, "in.jsonl", `{"id":1152921504606846977,"zip":"12","note":null,"x":1}`+"\n"+`{"zip":"007","note":"a","x":2}`),
+		parquetFile(t, columns, []any{&id, "12", (*string)(nil), 1.0}, []any{(*int64)(nil), "007", &note, 2.0}),
+	} {
+		r := predict.Request{Bundle: dir, Input: input, Keep: []string{"id", "zip", "note"}}
+		if got, _, err := answered(t, r, "out.jsonl"); err != nil || got != want {
+			t.Errorf("%s: %s, %v; want %s", input, got, err, want)
+		}
+		out, _, err := answered(t, r, "out.parquet")
+		r.Input = file(t, "out.parquet", out)
+		if got, _, again := answered(t, r, "out.jsonl"); err != nil || again != nil || got != strings.NewReplacer("[2]", "[4]", "[4]", "[8]").Replace(want) {
+			t.Errorf("%s through Parquet: %s, %v, %v", input, got, err, again)
+		}
+	}
+}
+
+func TestPartitionKeysAreInputsByName(t *testing.T) {
+	columns, err := os.ReadFile(parquetFile(t, []parquet.Column{{Name: "length", Zero: 0.0}}, []any{1.0}))
+	for name, content := range map[string]string{"0.parquet": string(columns), "0.csv": "length\n1\n", "0.jsonl": `{"length":1}`} {
+		dir := filepath.Join(t.TempDir(), "width=3")
+		if err := errors.Join(err, os.Mkdir(dir, 0o700), os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		for model, want := range map[string]string{named(t): "y.0,y.1\n2,6\n", double(t, 1): "y\n2\n"} {
+			if got, _, err := answered(t, predict.Request{Bundle: model, Input: filepath.Dir(dir)}, "out.csv"); err != nil || got != want {
+				t.Errorf("%s: %q, %v; want %q", name, got, err, want)
+			}
+		}
+	}
+}
+
 // What is only kept doesn't go to the model, whose columns have no names.
 func TestKeptColumnsAreNoInput(t *testing.T) {
 	dir := double(t, 2)
 	for text, want := range map[string]string{
 		"label,a,b\nx,1,2\n": "label,y.0,y.1\nx,2,4\n",
-		"label,a\n7,1\n":     "has 1 columns, a row of the model's input x has 2 values",
+		"label,x,y\nx,1,2\n": "label,y.0,y.1\nx,2,4\n",
+		"label,a\n7,1\n":     "has 1 columns besides its index and kept columns, a row of the model's input x has 2 values",
 	} {
 		output := filepath.Join(t.TempDir(), "out.csv")
 		err := answer(predict.Request{Bundle: dir, Input: file(t, "in.csv", text), Output: output, Batch: 1, Keep: []string{"label"}})

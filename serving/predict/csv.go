@@ -10,24 +10,13 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/rowinput"
 )
 
-// csvSource reads delimited text with a header and one row per line.
-type csvSource struct {
-	plan  *Plan
-	specs []serving.Spec
-	names []string
-	at    []int // indexes of the model's columns; for a tabular model, the model index of each file column
-}
-
-// counted reports whether a CSV header's column names are just consecutive numbers from 0 or 1, as some tools write
-// them.
-func counted(names []string) bool {
-	from0, from1 := true, true
-	for i, name := range names {
-		from0, from1 = from0 && name == strconv.Itoa(i), from1 && name == strconv.Itoa(i+1)
-	}
-	return from0 || from1
+// csvCells reads delimited text with a header and one row per line.
+type csvCells struct {
+	plan *Plan
+	at   []int // the model's column for each of the file's, or -1
 }
 
 // headless reports whether the first line of a CSV file is data rather than a header. The arguments are the fields
@@ -37,10 +26,10 @@ func headless(names, second []string) bool {
 		_, err := strconv.ParseFloat(name, 64)
 		return err != nil
 	})
-	return numbers && (!counted(names) || slices.Equal(names, second)) || !numbers && text.Headless(names, second)
+	return numbers && (!rowinput.Counted(names) || slices.Equal(names, second)) || !numbers && text.Headless(names, second)
 }
 
-func (p *Plan) scanCSV(specs []serving.Spec) error {
+func (p *Plan) scanCSV() error {
 	names := p.head.Names
 	if len(names) == 0 {
 		return fmt.Errorf("%s is empty", p.Input)
@@ -50,10 +39,7 @@ func (p *Plan) scanCSV(specs []serving.Spec) error {
 		return p.fail(err)
 	}
 	defer rows.Close()
-	if err := p.adopt(names, specs); err != nil {
-		return err
-	}
-	named := p.Tabular || len(p.Names) > 0 || len(p.Columns) > 0 || includes(names, columnNames(specs))
+	named := len(p.Names) > 0 || rowinput.Named(p.reader, names)
 	var marks []text.Decimals
 	var at []int
 	empty := 0 // number of trailing rows without any value
@@ -66,10 +52,10 @@ func (p *Plan) scanCSV(specs []serving.Spec) error {
 			if !named && headless(names, fields) {
 				return fmt.Errorf("%s begins with a row of numbers: add a header line with the column names", p.Input)
 			}
-			if at, err = p.numeric(names, specs); err != nil {
+			if at, err = p.numeric(); err != nil {
 				return err
 			}
-			p.Counted = !named && counted(names)
+			p.Counted = !named && rowinput.Counted(names)
 			if p.Counted && fields == nil {
 				return fmt.Errorf("%s begins with a row of numbers: add a header line with the column names", p.Input)
 			}
@@ -110,19 +96,8 @@ func (p *Plan) scanCSV(specs []serving.Spec) error {
 	return nil
 }
 
-// openCSV finds the model's input columns in a CSV file.
-func openCSV(p *Plan, specs []serving.Spec) (s *csvSource, err error) {
-	s = &csvSource{plan: p, specs: specs, names: p.head.Names}
-	if p.Tabular {
-		s.at, err = p.reader.Find(s.names)
-		return s, p.absent(err)
-	}
-	s.at, err = choose(p.Input, s.names, p.Columns, specs)
-	return s, err
-}
-
 // each passes the fields of each CSV row in the given part (a range of up to PartRows rows) to the callback.
-func (s *csvSource) each(part int, do func(fields []string) error) error {
+func (s csvCells) each(part int, do func(fields []string) error) error {
 	rows, err := s.plan.file.Records(s.plan.head, s.plan.place(part), 1)
 	if err != nil {
 		return s.plan.fail(err)
@@ -143,31 +118,37 @@ func (s *csvSource) each(part int, do func(fields []string) error) error {
 	return nil
 }
 
-func (s *csvSource) read(part int) ([]serving.Tensor, error) {
-	lo, hi := s.plan.span(part)
-	in := empty(s.specs, hi-lo)
-	return in, s.each(part, func(fields []string) (err error) {
-		column := 0
-		for k, spec := range s.specs {
-			for range spec.Row() {
-				field := strings.TrimSpace(fields[s.at[column]])
-				if in[k].Data, err = s.plan.appendField(in[k].Data, field, column, spec.Type); err != nil {
-					return fmt.Errorf("column %q: %w", s.names[s.at[column]], err)
-				}
-				column++
-			}
+func (s csvCells) add(part int, to *rowinput.Rows) error {
+	return s.each(part, func(fields []string) error { return to.Fields(s.at, fields) })
+}
+
+func (s csvCells) keep(part int, columns []string) ([][]string, error) {
+	at, names := make([]int, len(columns)), s.plan.head.Names
+	for i, name := range columns {
+		if at[i] = slices.Index(names, name); at[i] < 0 {
+			return nil, fmt.Errorf("%s has no column %q%s: it has %q", s.plan.Input, name, s.plan.toKeep(), names)
+		}
+	}
+	kept := make([][]string, len(columns))
+	return kept, s.each(part, func(fields []string) error {
+		for i, k := range at {
+			kept[i] = append(kept[i], untyped(strings.Clone(fields[k])))
 		}
 		return nil
 	})
 }
 
-// numeric returns the indexes of the CSV columns that feed the model, given the column names in the header. A
-// tabular model finds its columns by name itself, so for such a model numeric only checks that they are all
-// present.
-func (p *Plan) numeric(names []string, specs []serving.Spec) (at []int, err error) {
-	if !p.Tabular {
-		return choose(p.Input, names, p.Columns, specs)
+// numeric checks that a CSV file has the model's columns, and returns the indexes of those whose decimal marks must
+// agree. There are none for a tabular model, for which scanCells determines each column's mark.
+func (p *Plan) numeric() (at []int, err error) {
+	columns, err := p.bind()
+	if err != nil || p.Tabular {
+		return nil, err
 	}
-	_, err = p.reader.Find(names)
-	return nil, p.absent(err) // scanCells determines the decimal marks
+	for k, c := range columns {
+		if _, input, _, _ := rowinput.InputOf(p.reader, max(c, 0)); c >= 0 && input.Type != serving.BYTES {
+			at = append(at, k)
+		}
+	}
+	return at, nil
 }

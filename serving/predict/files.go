@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
-	"slices"
 	"sort"
 
 	"github.com/gorun-ml/gorun/internal/formats/tablefile"
-	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
-	"github.com/gorun-ml/gorun/serving/tabular"
+	"github.com/gorun-ml/gorun/serving/internal/rowinput"
 )
 
 // fail prefixes an error with the path of the plan's input.
@@ -19,7 +17,7 @@ func (p *Plan) fail(err error) error { return fmt.Errorf("%s: %w", p.Input, err)
 
 // openFile opens the input file f, stores its reader in the plan, and reads its header.
 func (p *Plan) openFile(f tablefile.File, encoding string) (err error) {
-	p.file, err = tablefile.Open(f, tablefile.Options{Encoding: encoding, Names: p.Names, Empty: p.empty, Outer: p.Tabular, Percent: p.percent})
+	p.file, err = tablefile.Open(f, tablefile.Options{Encoding: encoding, Names: p.Names, Empty: p.empty, Outer: true, Percent: p.percent})
 	if err == nil {
 		p.head, err = p.file.Header()
 		p.file.Release()
@@ -89,12 +87,7 @@ func (p *Plan) scanMany(files []tablefile.File, count func(*Plan) error) error {
 		}
 		p.Files, p.Rows, p.Notes = append(p.Files, &f), p.Rows+f.Rows, append(p.Notes, f.Notes...)
 		p.Counted = p.Counted || f.Counted
-		if f.Guessed != nil { // use the same column order for all files
-			p.Guessed, like.Columns = f.Guessed, f.Guessed
-		}
-		if first := p.Files[0]; !p.Tabular && len(f.Columns) == 0 && !slices.Equal(f.head.Names, first.head.Names) {
-			return fmt.Errorf("%s has different columns from %s, or a different column order: choose them with --columns", f.Input, first.Input)
-		}
+		p.Guessed = append(p.Guessed, f.Guessed...) // the first file names the columns for all
 	}
 	p.number()
 	return nil
@@ -148,17 +141,16 @@ func (p *Plan) reopen() error {
 	return nil
 }
 
-// joined reads an input that consists of several files as if it were one. It implements source, cells and
-// columnCopier if the files' readers do.
+// joined reads an input that consists of several files as if it were one.
 type joined struct {
 	plan    *Plan
-	readers []any
+	readers []cells
 }
 
-func openJoined[T any](p *Plan, open func(*Plan) (T, error)) (*joined, error) {
+func openJoined(p *Plan) (cells, error) {
 	j := &joined{plan: p}
 	for _, f := range p.Files {
-		r, err := open(f)
+		r, err := openCells(f)
 		if err != nil {
 			return nil, err
 		}
@@ -181,21 +173,12 @@ func (j *joined) find(part int) (file, local int) {
 	return file, local
 }
 
-func (j *joined) read(part int) ([]serving.Tensor, error) {
+func (j *joined) add(part int, to *rowinput.Rows) error {
 	file, part := j.find(part)
-	return j.readers[file].(source).read(part)
+	return j.readers[file].add(part, to)
 }
 
-func (j *joined) add(part int, to *tabular.Rows) error {
+func (j *joined) keep(part int, columns []string) ([][]string, error) {
 	file, part := j.find(part)
-	return j.readers[file].(cells).add(part, to)
-}
-
-func (j *joined) keep(part int, columns []string) ([]serving.Tensor, error) {
-	file, part := j.find(part)
-	k, ok := j.readers[file].(columnCopier)
-	if !ok {
-		return nil, j.plan.Files[file].cannotKeep()
-	}
-	return k.keep(part, columns)
+	return j.readers[file].keep(part, columns)
 }

@@ -108,18 +108,16 @@ func TestEveryRowGetsOneAnswer(t *testing.T) {
 }
 
 // A model that takes columns by their position must not get them in another order from the second file.
-func TestFilesWithOtherColumnsAreRefused(t *testing.T) {
+func TestTheFirstFileOrdersTheColumns(t *testing.T) {
 	dir := filepath.Dir(file(t, "a.csv", "p,q\n1,2\n"))
 	if err := os.WriteFile(dir+"/b.csv", []byte("q,p\n4,3\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	r := predict.Request{Bundle: double(t, 2), Input: dir}
-	if _, _, err := answered(t, r, "out.csv"); err == nil || !strings.Contains(err.Error(), "b.csv has different columns from") {
-		t.Errorf("without --columns: %v", err)
-	}
-	r.Columns = []string{"p", "q"}
-	if got, _, err := answered(t, r, "out.csv"); err != nil || got != "y.0,y.1\n2,4\n6,8\n" {
-		t.Errorf("with --columns: %q, %v", got, err)
+	for _, r.Columns = range [][]string{nil, {"p", "q"}} {
+		if got, _, err := answered(t, r, "out.csv"); err != nil || got != "y.0,y.1\n2,4\n6,8\n" {
+			t.Errorf("with --columns %q: %q, %v", r.Columns, got, err)
+		}
 	}
 }
 

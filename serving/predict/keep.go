@@ -2,39 +2,98 @@ package predict
 
 import (
 	"encoding/json"
-	"errors"
-	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/gorun-ml/gorun/internal/formats/tablefile"
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// A columnCopier is a source whose columns can be copied unchanged to the output, next to the predictions.
-type columnCopier interface {
-	// keep returns the named input columns as strings, for the given part (a range of up to PartRows rows).
-	keep(part int, columns []string) ([]serving.Tensor, error)
+// Kept cells travel from the input to the output as JSON values, so that numbers, strings and nulls stay apart.
+const null = "null"
+
+// isInteger reports whether a cell is an int64 that prints the same again, unlike 007 or +7.
+func isInteger(field string) bool {
+	n, err := strconv.ParseInt(field, 10, 64)
+	return err == nil && strconv.FormatInt(n, 10) == field
 }
 
-// checkKeep returns an error if the input reader s cannot copy the columns in p.Keep to the output. It runs before
-// any prediction is computed.
-func (p *Plan) checkKeep(s any) error {
-	if len(p.Keep) == 0 {
-		return nil
+func quote(field string) string {
+	quoted, _ := json.Marshal(field) // a string always marshals
+	return string(quoted)
+}
+
+// untyped returns the JSON value for a cell of a format without types, such as CSV.
+func untyped(field string) string {
+	switch {
+	case field == "":
+		return null
+	case isInteger(field):
+		return field
 	}
-	k, ok := s.(columnCopier)
-	if !ok {
-		return p.cannotKeep()
+	return quote(field)
+}
+
+// A keptType is the type of a kept column in the output. A column has the largest type among its cells.
+type keptType uint8
+
+const (
+	keptIntegers keptType = iota
+	keptValues            // JSON's other numbers, booleans and arrays, which are strings in Parquet
+	keptStrings
+)
+
+// keptTypes reads the input until it knows the type of each kept column.
+func (p *Plan) keptTypes(in cells) ([]keptType, error) {
+	types := make([]keptType, len(p.Keep))
+	for part := 0; part < p.Parts() && len(types) > 0 && slices.Min(types) < keptStrings; part++ {
+		kept, err := in.keep(part, p.Keep)
+		if err != nil {
+			return nil, err
+		}
+		for i, column := range kept {
+			for _, value := range column {
+				if value[0] == '"' {
+					types[i] = keptStrings
+				} else if value != null && !isInteger(value) {
+					types[i] = max(types[i], keptValues)
+				}
+			}
+		}
 	}
-	_, err := k.keep(0, p.Keep)
+	return types, nil
+}
+
+// keptTensors returns the kept columns of one part (see PartRows) for the worker's encoder: as text for CSV, and
+// otherwise as JSON values of the column's type.
+func (w *Worker) keptTensors(part int) ([]serving.Tensor, error) {
+	if len(w.plan.Keep) == 0 {
+		return nil, nil
+	}
+	kept, err := w.cells.keep(part, w.plan.Keep)
+	if err != nil {
+		return nil, err
+	}
+	list := empty(w.plan.kept(), len(kept[0]))
+	for i, column := range kept {
+		for _, value := range column {
+			if w.keptTypes == nil {
+				value = tablefile.Cell(value)
+			} else if w.keptTypes[i] == keptStrings && value[0] != '"' && value != null {
+				value = quote(value)
+			}
+			list[i].Data = serving.AppendString(list[i].Data, value)
+		}
+	}
+	return list, nil
+}
+
+// checkKeep returns an error if the input lacks a column in p.Keep. It runs before any prediction is computed.
+func (p *Plan) checkKeep() (err error) {
+	if len(p.Keep) > 0 {
+		_, err = p.cells.keep(0, p.Keep)
+	}
 	return err
-}
-
-func (p *Plan) cannotKeep() error {
-	if p.Tabular {
-		return fmt.Errorf("%s: an array has no columns to keep", p.Input)
-	}
-	return fmt.Errorf("%s: columns can be kept only from .csv, .tsv and .jsonl files", p.Input)
 }
 
 // toKeep returns the suffix " to keep" for an error about a column in p.Keep, as in `has no column "id" to keep`.
@@ -46,7 +105,7 @@ func (p *Plan) toKeep() string {
 	return " to keep"
 }
 
-// kept returns the specs of the input columns that p.Keep copies to the output. All of them are strings.
+// kept returns the specs of the input columns that p.Keep copies to the output.
 func (p *Plan) kept() (list []serving.Spec) {
 	for _, name := range p.Keep {
 		list = append(list, serving.Spec{Name: name, Type: serving.BYTES, Shape: []int{serving.Open}})
@@ -54,51 +113,11 @@ func (p *Plan) kept() (list []serving.Spec) {
 	return list
 }
 
-func textColumns(columns []string, rows int) []serving.Tensor {
-	list := make([]serving.Tensor, len(columns))
-	for i, name := range columns {
-		list[i] = serving.Tensor{Name: name, Type: serving.BYTES, Shape: []int{rows}}
+// empty returns tensors shaped for the given number of rows, without data.
+func empty(specs []serving.Spec, rows int) []serving.Tensor {
+	in := make([]serving.Tensor, len(specs))
+	for k, s := range specs {
+		in[k] = serving.Tensor{Name: s.Name, Type: s.Type, Shape: append([]int{rows}, s.Shape[1:]...)}
 	}
-	return list
-}
-
-func (s *csvSource) keep(part int, columns []string) ([]serving.Tensor, error) {
-	at := make([]int, len(columns))
-	for i, name := range columns {
-		if at[i] = slices.Index(s.names, name); at[i] < 0 {
-			return nil, fmt.Errorf("%s has no column %q%s: it has %q", s.plan.Input, name, s.plan.toKeep(), s.names)
-		}
-	}
-	lo, hi := s.plan.span(part)
-	list := textColumns(columns, hi-lo)
-	return list, s.each(part, func(fields []string) error {
-		for i, k := range at {
-			list[i].Data = serving.AppendString(list[i].Data, fields[k])
-		}
-		return nil
-	})
-}
-
-func (s *jsonlSource) keep(part int, columns []string) ([]serving.Tensor, error) {
-	lo, hi := s.plan.span(part)
-	list, first := textColumns(columns, hi-lo), lo == 0 && s.plan.firstRow == 0
-	return list, s.plan.eachLine(part, func(line []byte) error {
-		var values map[string]json.RawMessage
-		if json.Unmarshal(s.plan.file.Flatten(line, s.plan.OwnKeys), &values) != nil {
-			return errors.New("it is not an object, so it has no columns to keep")
-		}
-		for i, name := range columns {
-			value, there := values[name]
-			if !there && first {
-				return fmt.Errorf("has no %q%s", name, s.plan.toKeep())
-			}
-			field := string(value)
-			if there && (value[0] == '"' || s.plan.file.Stored == tablefile.XLSX) {
-				field = tablefile.Cell(field)
-			}
-			list[i].Data = serving.AppendString(list[i].Data, field)
-		}
-		first = false
-		return nil
-	})
+	return in
 }

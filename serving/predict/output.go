@@ -50,7 +50,9 @@ func (p *Plan) encoder(outputs []serving.Spec) (*answers, encoder, error) {
 		e = csvOutput{specs, p.Verbatim}
 	}
 	if _, ok := e.(jsonlOutput); ok && p.Tabular {
-		e = objectOutput{p.reader}
+		e = jsonlOutput{len(p.Keep), p.reader}
+	} else if ok {
+		e = jsonlOutput{kept: len(p.Keep)}
 	}
 	return a, e, err
 }
@@ -129,25 +131,37 @@ func (o csvOutput) appendRow(out []byte, outputs []serving.Tensor, i int) ([]byt
 }
 
 // jsonlOutput writes one line of JSON per row.
-type jsonlOutput struct{}
+type jsonlOutput struct {
+	kept  int             // number of leading outputs that are kept columns, and hold JSON values
+	table *tabular.Reader // set for a tabular model, whose rows are objects of plain values instead of arrays
+}
 
 func (jsonlOutput) head(int) []byte { return nil }
 
-func (jsonlOutput) appendRow(out []byte, outputs []serving.Tensor, i int) ([]byte, error) {
-	out, err := rows.Append(out, outputs, i)
+func (o jsonlOutput) appendRow(out []byte, outputs []serving.Tensor, i int) (_ []byte, err error) {
+	line, open, end := len(out), "[", "]"
+	if o.table != nil {
+		open, end = "", ""
+	}
+	for _, t := range outputs[:o.kept] {
+		out = fmt.Appendf(out, ",%s:%s%s%s", quote(t.Name), open, t.Part(i, i+1).Data[4:], end)
+	}
+	rest := len(out)
+	switch outputs = outputs[o.kept:]; {
+	case o.table != nil:
+		out, err = o.table.AppendJSON(out, outputs, i)
+	case o.kept > 0 && len(outputs) == 1:
+		out, err = rows.Append(fmt.Appendf(out, "{%s:", quote(outputs[0].Name)), outputs, i)
+		out = append(out, '}')
+	default:
+		out, err = rows.Append(out, outputs, i)
+	}
 	if e := (*v2.NotFiniteError)(nil); errors.As(err, &e) {
 		return nil, fmt.Errorf("output %s has %v, which JSON can't carry: write .csv or .npy", e.Output, e.Value)
 	}
-	return append(out, '\n'), err
-}
-
-// objectOutput writes one line of JSON per row for a tabular model, as an object of plain values.
-type objectOutput struct{ reader *tabular.Reader }
-
-func (objectOutput) head(int) []byte { return nil }
-
-func (o objectOutput) appendRow(out []byte, outputs []serving.Tensor, i int) ([]byte, error) {
-	out, err := o.reader.AppendJSON(out, outputs, i)
+	if err == nil && o.kept > 0 { // join ,"id":7 and {"y":1}
+		out[line], out[rest] = '{', ','
+	}
 	return append(out, '\n'), err
 }
 

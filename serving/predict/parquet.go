@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"strconv"
 
+	"github.com/gorun-ml/gorun/internal/formats/tablefile"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/worker/data/parquet"
 )
@@ -23,13 +25,17 @@ func (parquetOutput) appendRow(out []byte, outputs []serving.Tensor, i int) ([]b
 	return out, nil
 }
 
-// finish converts the predictions in all of the job's part files to Parquet and writes them to f.
-func (o parquetOutput) finish(f *os.File, p *Plan) error {
+// finish converts the predictions in all of the job's part files to Parquet and writes them to f. The
+// first columns are the kept ones, which the part files hold as JSON values.
+func (o parquetOutput) finish(f *os.File, p *Plan, kept []keptType) error {
 	var columns []parquet.Column
 	names := csvOutput{specs: o}.names()
 	for _, s := range o {
 		for range s.Row() {
 			zero, _ := element(s.Type, make([]byte, 8))
+			if len(columns) < len(kept) {
+				zero = kept[len(columns)].parquet(null)
+			}
 			columns = append(columns, parquet.Column{Name: names[len(columns)], Zero: zero})
 		}
 	}
@@ -51,6 +57,9 @@ func (o parquetOutput) finish(f *os.File, p *Plan) error {
 					if row[column], size = element(s.Type, data); size > len(data) {
 						return fmt.Errorf("%s is truncated: remove it and rerun the command", p.partFile(part))
 					}
+					if column < len(kept) {
+						row[column] = kept[column].parquet(row[column].(string))
+					}
 					data = data[size:]
 					column++
 				}
@@ -61,6 +70,20 @@ func (o parquetOutput) finish(f *os.File, p *Plan) error {
 		}
 	}
 	return w.Close()
+}
+
+// parquet converts a kept cell from JSON to a nullable Parquet value.
+func (t keptType) parquet(value string) any {
+	switch n, _ := strconv.ParseInt(value, 10, 64); {
+	case t == keptIntegers && value == null:
+		return (*int64)(nil)
+	case t == keptIntegers:
+		return &n
+	case value == null:
+		return (*string)(nil)
+	}
+	value = tablefile.Cell(value)
+	return &value
 }
 
 // element decodes the first element of data as a Parquet value, and returns it with its size in bytes.

@@ -1,6 +1,7 @@
 package predict
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,35 +27,44 @@ func load(p *Plan, open engine.Opener) (serving.Engine, error) {
 	if err != nil {
 		return nil, fmt.Errorf("bundle %s, version %d: %w", p.Bundle, p.Version, err)
 	}
-	if !p.Texts && (!p.Tabular || p.reader != nil) {
+	if p.Rows == 0 { // the input is not scanned yet
 		return m, nil
 	}
 	prepared, err := bundle.Prepared(p.Bundle, p.Version)
 	if err != nil {
 		return nil, err
 	}
-	if p.Tabular {
+	if p.Texts {
+		reader := texts.For(prepared, m.Inputs())
+		if reader == nil {
+			return nil, fmt.Errorf("bundle %s, version %d, no longer takes text: start over", p.Bundle, p.Version)
+		}
+		m = texts.Engine{Engine: m, Reader: reader}
+	}
+	switch {
+	case p.reader != nil:
+		return m, nil
+	case p.Tabular:
 		if err := p.adoptTable(prepared, m.Inputs()); err != nil || p.Tabular {
 			return m, err
 		}
 		return nil, fmt.Errorf("bundle %s, version %d, no longer takes a table: start over", p.Bundle, p.Version)
+	case prepared != nil:
+		p.trained = prepared.Columns
 	}
-	reader := texts.For(prepared, m.Inputs())
-	if reader == nil {
-		return nil, fmt.Errorf("bundle %s, version %d, no longer takes text: start over", p.Bundle, p.Version)
-	}
-	return texts.Engine{Engine: m, Reader: reader}, nil
+	return m, p.adoptInputs(m.Inputs())
 }
 
 // A Worker computes the predictions for a [Plan], one part (a range of up to [PartRows] input rows) at a time.
 type Worker struct {
 	plan    *Plan
 	model   serving.Engine
-	source  source // nil for a tabular model, which uses cells
 	cells   cells
 	product *tabular.Product // the sparse first stage, if split has removed it from model
 	encode  encoder
 	answers *answers
+
+	keptTypes []keptType // nil for CSV output, which has no types
 }
 
 // NewWorker opens the plan's input and loads its model. The function open must load the model with the same
@@ -68,18 +78,16 @@ func NewWorker(p *Plan, open engine.Opener) (*Worker, error) {
 		return nil, err
 	}
 	w := &Worker{plan: p, model: m}
-	if p.Tabular {
-		if w.cells, err = openCells(p); err == nil {
-			err = w.split(open)
-		}
-	} else {
-		w.source, err = openInput(p, m.Inputs())
-	}
-	if err != nil {
+	if w.cells, err = openCells(p); err != nil {
 		return nil, err
 	}
-	w.answers, w.encode, err = p.encoder(m.Outputs())
-	return w, err
+	if w.answers, w.encode, err = p.encoder(m.Outputs()); err != nil {
+		return nil, err
+	}
+	if _, text := w.encode.(csvOutput); !text {
+		w.keptTypes, err = p.keptTypes(w.cells)
+	}
+	return w, cmp.Or(err, w.split(open))
 }
 
 // Clone returns a worker for the same plan that can run concurrently with w.
@@ -117,51 +125,26 @@ func (w *Worker) part(ctx context.Context, part int) error {
 	return write(w.plan.partFile(part), answers)
 }
 
-// read reads one part of the input (see PartRows) and returns a function that builds a model input batch from a
-// range of its rows. Each batch is valid until the next call.
-func (w *Worker) read(part int) (func(from, to int) []serving.Tensor, error) {
-	var batch []serving.Tensor
-	if w.cells != nil {
-		rows, err := w.plan.collect(w.cells, part)
-		return func(from, to int) []serving.Tensor {
-			if w.product != nil {
-				return w.product.Of(rows, from, to)
-			}
-			batch = rows.Input(from, to, batch)
-			return batch
-		}, err
-	}
-	in, err := w.source.read(part)
-	return func(from, to int) []serving.Tensor {
-		batch = batch[:0]
-		for _, t := range in {
-			batch = append(batch, t.Part(from, to))
-		}
-		return batch
-	}, err
-}
-
 // answer runs the model on one part of the input (see PartRows) and returns the predictions, encoded for the output
 // file.
 func (w *Worker) answer(ctx context.Context, part int) (out []byte, err error) {
-	batch, err := w.read(part)
+	cells, err := w.plan.collect(w.cells, part)
+	if err != nil {
+		return nil, err
+	}
+	kept, err := w.keptTensors(part)
 	if err != nil {
 		return nil, err
 	}
 	lo, hi := w.plan.span(part)
-	var kept []serving.Tensor
-	if len(w.plan.Keep) > 0 {
-		from, ok := w.cells.(columnCopier)
-		if !ok {
-			from = w.source.(columnCopier)
-		}
-		if kept, err = from.keep(part, w.plan.Keep); err != nil {
-			return nil, err
-		}
-	}
+	var in []serving.Tensor
 	for at := 0; at < hi-lo; at += w.plan.Batch {
 		rows := min(w.plan.Batch, hi-lo-at)
-		in := batch(at, at+rows)
+		if w.product != nil {
+			in = w.product.Of(cells, at, at+rows)
+		} else {
+			in = cells.Input(at, at+rows, in)
+		}
 		outputs, err := w.model.Run(in)
 		if err != nil {
 			return nil, fmt.Errorf("rows %d to %d: %w", lo+at+1, lo+at+rows, err)
@@ -224,10 +207,8 @@ func (w *Worker) Finish() error {
 // joinParts writes the contents of the output file to f.
 func (w *Worker) joinParts(f *os.File) error {
 	p := w.plan
-	if whole, ok := w.encode.(interface {
-		finish(f *os.File, p *Plan) error
-	}); ok {
-		return whole.finish(f, p)
+	if o, ok := w.encode.(parquetOutput); ok {
+		return o.finish(f, p, w.keptTypes)
 	}
 	if _, err := f.Write(w.encode.head(p.Rows)); err != nil {
 		return err

@@ -9,6 +9,7 @@
 package predict
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -86,9 +87,9 @@ type Plan struct {
 	// Unseen lists the input's categories that a tabular model did not see in training.
 	Unseen []*tabular.Unseen `json:"-"`
 
-	reader  *tabular.Reader // set for a tabular model
-	cells   cells           // opened by scanCells, for a worker in the same process
-	trained []string        // columns that the bundle names
+	reader  *tabular.Reader
+	cells   cells    // opened by the scan, for a worker in the same process
+	trained []string // columns that the bundle names
 
 	// Counted indicates that the input's header is just consecutive numbers, so it may really be a row of data.
 	Counted bool `json:"-"`
@@ -98,7 +99,6 @@ type Plan struct {
 	Guessed []string `json:"-"`
 
 	encoding string // text encoding given by the user
-	opened   *table // opened by scan, for a worker in the same process
 }
 
 // A Request specifies a batch prediction job: a bundle's model, an input file and an output file.
@@ -233,15 +233,13 @@ func plan(r Request, open engine.Opener) (*Plan, error) {
 	if p.Tabular {
 		return p, p.planTable(r.Strict)
 	}
-	m, err = p.scanFor(m, texts.For(prepared, m.Inputs()))
-	if err != nil || len(p.Keep) == 0 {
-		return p, err
-	}
-	s, err := openInput(p, m.Inputs())
-	if err != nil {
+	if m, err = p.scanFor(m, texts.For(prepared, m.Inputs())); err != nil {
 		return nil, err
 	}
-	return p, p.checkKeep(s)
+	if reading, ok := m.(texts.Engine); ok {
+		err = p.noteTruncation(reading.Reader)
+	}
+	return p, cmp.Or(err, p.checkKeep())
 }
 
 // place returns the position in a text input file at which the given part (see PartRows) begins.

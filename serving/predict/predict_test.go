@@ -65,7 +65,7 @@ func TestABundleOfAnotherProgram(t *testing.T) {
 	}
 }
 
-// A row of a model of texts has any length, which only .jsonl says.
+// A row of a model of texts has any length, which CSV can't express.
 func TestRowsOfAnyLength(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "lengths")
 	shape := []onnx.Dim{{Name: "rows"}, {Name: "length"}}
@@ -87,7 +87,7 @@ func TestRowsOfAnyLength(t *testing.T) {
 	}
 	for want, x := range map[string][2]string{
 		"row 2: x: a row of shape [1] after others of [2]": {file(t, "in.jsonl", "[1,2]\n[3]\n"), "a.jsonl"},
-		"give the rows as .jsonl":                          {file(t, "in.csv", "x\n1\n"), "b.jsonl"},
+		"give a .jsonl, .parquet or .npy file":             {file(t, "in.csv", "x\n1\n"), "b.jsonl"},
 		"write .jsonl":                                     {file(t, "in.jsonl", "[1,2]\n"), "c.csv"},
 	} {
 		if err := all(dir, x[0], nil, filepath.Join(t.TempDir(), x[1])); err == nil || !strings.Contains(err.Error(), want) {
@@ -209,7 +209,7 @@ func TestOrdinaryFiles(t *testing.T) {
 		{"in.csv", "x.0;x.1\n1;1,234\n3;4,5\n", "", "", `"1,234" may be thousands or a fraction`},
 		{"in.csv", "x.0;x.1\n1;1.234\n3;4,5\n", "", "", `column "x.1": line 3 has a number with a decimal comma, line 2 one with a point`},
 		{"in.csv", "x.0;x.1\n2.000;0,5\n3;4\n", "", "", "line 2 has a number with a decimal comma, so a point in line 2 may be a thousands separator"},
-		{"in.jsonl", "[1,2]\n[null,4.5]\n", "", "", "row 2: x has null: a value is missing: fill it in, or set a replacement with --missing"},
+		{"in.jsonl", "[1,2]\n[null,4.5]\n", "", "", "row 2: x[0]: \"\" is not a number: the value is missing: fill it in, or set a replacement with --missing"},
 		{"in.csv", "x.0,x.1\n1,2\n", "", "1,2,3", "--missing has 3 values, but an input row has 2"},
 		{"in.csv", "x.0,x.1\n1,2\n", "", "mean", `--missing "mean" is not a number`},
 		{"in.jsonl", `{"a": 1, "city": "Bonn", "b": 2}` + "\n" + `{"b": 4.5, "a": 3}`, "", "", ""}, // with a warning
@@ -273,17 +273,20 @@ func TestBadInput(t *testing.T) {
 		{"in.csv", "0,2\n1,2\n", "", "out.csv", "in.csv begins with a row of numbers: add a header line with the column names"},
 		{"in.csv", "1,2\n1,2\n", "", "out.csv", "in.csv begins with a row of numbers: add a header line with the column names"},
 		{"in.csv", "1,2\n", "", "out.csv", "in.csv begins with a row of numbers: add a header line with the column names"},
-		{"in.csv", "x.1,a\n1,2\n", "", "out.csv", "in.csv has columns named after the model's inputs, but no x.0: choose them with --columns"},
+		{"in.csv", "x.1,a\n1,2\n", "", "out.csv", `in.csv has no column "x.0": add or rename columns`},
 		{"in.csv", "a,b,c\n1,2,3\n", "", "out.csv", "in.csv has 3 columns, a row of the model's input x has 2 values: choose them with --columns"},
-		{"in.csv", "a,b,c\n1,2,3\n", "a", "out.csv", "--columns names 1 columns, a row of the model's inputs has 2 values"},
+		{"in.csv", "a,b,c\n1,2,3\n", "a", "out.csv", `in.csv has one value per row in column "a", and the model's input x takes 2`},
+		{"in.csv", ",a\n0,2\n", "", "out.csv", "in.csv has 1 columns besides its index"},
+		{"in.csv", "Unnamed: 0,a\n0,2\n", "", "out.csv", "in.csv has 1 columns besides its index"},
+		{"in.jsonl", `{"__index_level_0__":0,"a":2}`, "", "out.csv", "in.jsonl, row 1: has no x"},
 		{"in.csv", "a,b,c\n1,2,3\n", "a,d", "out.csv", `in.csv has no column "d", only ["a" "b" "c"]`},
 		{"in.csv", "a,b\n1,2\n3\n", "", "out.csv", "in.csv: line 3 has 1 fields, want 2"},
 		{"in.csv", "a,b\n1,2\n3,four\n", "", "out.csv", `in.csv, row 2, column "b": "four" is not a number`},
 		{"in.jsonl", "[1,2]\n[3\n", "", "out.csv", "in.jsonl, row 2 is not JSON"},
 		{"in.jsonl", "[1,2]\n\n[3]\n", "", "out.csv", "in.jsonl, row 2: x has 1 numbers, want 2"},
-		{"in.jsonl", `{"z":[1,2]}`, "", "out.csv", "in.jsonl, row 1: has no x"},
+		{"in.jsonl", `{"y":[1,2],"z":[1,2]}`, "", "out.csv", "in.jsonl, row 1: has no x"},
 		{"in.npy", "nonsense", "", "out.csv", "is not a .npy file"},
-		{"in.npy", npyHead("<f4", 1, 3) + "123412341234", "", "out.csv", "in.npy has 3 values per row (shape [1 3]), the model's input x takes 2"},
+		{"in.npy", npyHead("<f4", 1, 3) + "123412341234", "", "out.csv", "in.npy has the shape [1 3]: x has 3 numbers, want 2"},
 		{"in.csv", "a,b\n1,2\ninf,4\n", "", "out.jsonl", "row 2: output y has +Inf, which JSON can't carry: write .csv or .npy"},
 	} {
 		var columns []string

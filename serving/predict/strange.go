@@ -16,7 +16,7 @@ func (w *Worker) Strange() (string, error) {
 	if err != nil || before == nil {
 		return "", err
 	}
-	in, err := w.source.read(0)
+	in, err := w.plan.tensors(w.cells, 0)
 	if err != nil {
 		return "", nil // computing the part will report the error with its row
 	}

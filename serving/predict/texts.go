@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/rowinput"
 	"github.com/gorun-ml/gorun/serving/texts"
 )
 
@@ -22,12 +23,12 @@ func (p *Plan) scanFor(m serving.Engine, reader *texts.Reader) (serving.Engine, 
 		return texts.Engine{Engine: m, Reader: reader}, nil
 	}
 	err := p.scan(m.Inputs())
-	width := (*widthError)(nil)
+	width := (*rowinput.WidthError)(nil)
 	switch {
 	case err != nil && len(p.Columns) == 1:
 		err = none
 	case errors.As(err, &width):
-		err = fmt.Errorf("%s has %d columns: select the text column with --columns", p.Input, width.columns)
+		err = fmt.Errorf("%s has %d columns: select the text column with --columns", p.Input, width.Columns)
 	}
 	return m, err
 }
@@ -37,10 +38,22 @@ func (p *Plan) hasTexts(reader *texts.Reader) error {
 	if err := p.scan(reader.Specs()); err != nil {
 		return err
 	}
-	s, err := openInput(p, reader.Specs())
-	if err != nil {
-		return err
-	}
-	_, err = s.read(0)
+	_, err := p.collect(p.cells, 0)
 	return err
+}
+
+// noteTruncation adds a note if the input has a text that is too long for the model.
+func (p *Plan) noteTruncation(reader *texts.Reader) error {
+	for part := range p.Parts() {
+		in, err := p.tensors(p.cells, part)
+		if err != nil {
+			return err
+		}
+		before, _ := p.span(part)
+		if note := (*rowinput.Texts)(reader).Truncation(in, before); note != "" {
+			p.Notes = append(p.Notes, p.Input+", "+note)
+			break
+		}
+	}
+	return nil
 }

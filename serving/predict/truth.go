@@ -11,6 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/internal/numeric"
+	"github.com/gorun-ml/gorun/serving/internal/rowinput"
 	"github.com/gorun-ml/gorun/serving/tabular"
 	"github.com/gorun-ml/gorun/serving/texts"
 )
@@ -27,7 +28,7 @@ func RowsFor(path string, columns []string, m serving.Engine, prepared *bundle.P
 	if err != nil {
 		return nil, nil, err
 	}
-	batches, err := p.batches(m.Inputs())
+	batches, err := p.batches()
 	return m, batches, err
 }
 
@@ -53,8 +54,8 @@ func Targets(path, column string, spelling bundle.Spelling) (numbers []float64, 
 		return numbers, err
 	}
 	batches, err := Rows(path, nil, input)
-	if e := (*widthError)(nil); errors.As(err, &e) {
-		return nil, fmt.Errorf("%s has %d columns: select the label column with --label-column", path, e.columns)
+	if e := (*rowinput.WidthError)(nil); errors.As(err, &e) {
+		return nil, fmt.Errorf("%s has %d columns: select the label column with --label-column", path, e.Columns)
 	}
 	for _, b := range batches {
 		add(b[0])
@@ -81,20 +82,14 @@ func Column(path, column string) (found []string, err error) {
 		return nil, err
 	}
 	p.Keep = nil // so that errors don't mention keeping
-	k, ok := p.cells.(columnCopier)
-	if !ok {
-		return nil, fmt.Errorf("%s has no column %q", path, column)
-	}
 	for part := range p.Parts() {
-		kept, err := k.keep(part, []string{column})
+		kept, err := p.cells.keep(part, []string{column})
 		if err != nil {
 			return nil, err
 		}
-		cells, err := serving.Strings(kept[0].Data)
-		if err != nil {
-			return nil, err
+		for _, value := range kept[0] {
+			found = append(found, tablefile.Cell(value))
 		}
-		found = append(found, cells...)
 	}
 	return found, nil
 }
@@ -103,8 +98,8 @@ func Column(path, column string) (found []string, err error) {
 func onlyColumn(path string) (found []string, err error) {
 	if format := formatOf(path); format == tablefile.NPY || format == tablefile.Parquet {
 		batches, err := Rows(path, nil, []serving.Spec{{Name: "label", Type: serving.FP64, Shape: []int{serving.Open, 1}}})
-		if e := (*widthError)(nil); errors.As(err, &e) {
-			return nil, fmt.Errorf("%s has %d columns: want one", path, e.columns)
+		if e := (*rowinput.WidthError)(nil); errors.As(err, &e) {
+			return nil, fmt.Errorf("%s has %d columns: want one", path, e.Columns)
 		}
 		for _, b := range batches {
 			for _, x := range numeric.All(b[0].Type, b[0].Data) {
@@ -118,8 +113,8 @@ func onlyColumn(path string) (found []string, err error) {
 		return found, err
 	}
 	batches, err := Rows(path, nil, []serving.Spec{{Name: "group", Type: serving.BYTES, Shape: []int{serving.Open}}})
-	if e := (*widthError)(nil); errors.As(err, &e) {
-		return nil, fmt.Errorf("%s has %d columns: want one", path, e.columns)
+	if e := (*rowinput.WidthError)(nil); errors.As(err, &e) {
+		return nil, fmt.Errorf("%s has %d columns: want one", path, e.Columns)
 	}
 	for _, b := range batches {
 		cells, err := serving.Strings(b[0].Data)

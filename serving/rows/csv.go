@@ -2,7 +2,6 @@ package rows
 
 import (
 	"bufio"
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -12,59 +11,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gorun-ml/gorun/internal/text"
-	"github.com/gorun-ml/gorun/internal/text/bom"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/v2"
 )
-
-// ParseCSV parses CSV without a header into a model's inputs. Each line is one row of numbers, which may be quoted.
-func ParseCSV(body []byte, specs []serving.Spec) ([]serving.Tensor, error) {
-	body = bytes.TrimRight(bom.Decode(body), "\r\n")
-	width := 0
-	tensors := make([]serving.Tensor, len(specs))
-	for k, spec := range specs {
-		if len(spec.Shape) == 0 {
-			return nil, rowless(spec)
-		}
-		if slices.Contains(spec.Shape[1:], serving.Open) {
-			return nil, fmt.Errorf("input %s has a variable shape, which CSV cannot express: send JSON", spec.Name)
-		}
-		tensors[k] = serving.Tensor{Name: spec.Name, Type: spec.Type, Shape: slices.Clone(spec.Shape)}
-		tensors[k].Shape[0] = bytes.Count(body, []byte("\n")) + 1
-		width += spec.Row()
-	}
-	i := 0
-	for line := range bytes.SplitSeq(body, []byte("\n")) { // iterate lazily, since a body may have a huge number of empty lines
-		if n := bytes.Count(line, []byte(",")) + 1; n != width {
-			return nil, &Error{i, fmt.Errorf("has %d numbers, want %d", n, width)}
-		}
-		rest := string(line)
-		for k, spec := range specs {
-			for range spec.Row() {
-				var number string
-				number, rest, _ = strings.Cut(rest, ",")
-				number = unquoted(strings.TrimSpace(number))
-				if (spec.Type == serving.FP32 || spec.Type == serving.FP64) && text.Missing(number) {
-					number = "NaN" // for models that take missing values
-				}
-				var err error
-				if tensors[k].Data, err = AppendField(tensors[k].Data, number, spec.Type); err != nil {
-					return nil, &Error{i, err}
-				}
-			}
-		}
-		i++
-	}
-	return tensors, nil
-}
-
-func unquoted(field string) string {
-	if n := len(field); n > 1 && field[0] == '"' && field[n-1] == '"' {
-		return strings.ReplaceAll(field[1:n-1], `""`, `"`)
-	}
-	return field
-}
 
 // CSV encodes outputs as CSV. To prevent formula injection, it prefixes an apostrophe to any string that a
 // spreadsheet would run as a formula.

@@ -3,15 +3,13 @@
 package rows
 
 import (
-	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strconv"
 
-	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/rowinput"
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
@@ -29,88 +27,42 @@ func (e *Error) Unwrap() error { return e.Err }
 
 // Parse converts rows, each of which must be valid JSON, to a model's input tensors.
 func Parse(rows []json.RawMessage, specs []serving.Spec) ([]serving.Tensor, error) {
-	tensors := make([]serving.Tensor, len(specs))
-	for k, spec := range specs {
-		if len(spec.Shape) == 0 {
-			return nil, rowless(spec)
-		}
-		tensors[k] = serving.Tensor{Name: spec.Name, Type: spec.Type, Shape: slices.Clone(spec.Shape)}
-		tensors[k].Shape[0] = len(rows)
-	}
-	for i, row := range rows {
-		if err := parse(row, specs, tensors); err != nil {
-			return nil, &Error{i, err}
-		}
-	}
-	return tensors, nil
+	return parse(specs, func(r *rowinput.Reader) (*rowinput.Rows, error) { return r.Objects(rows) })
 }
 
-// rowless returns the error for a model input that is a scalar, which cannot be sent as rows.
-func rowless(spec serving.Spec) error {
-	return fmt.Errorf("input %s is a scalar and has no rows: use the Open Inference Protocol", spec.Name)
+// ParseCSV parses CSV without a header into a model's inputs. Each line is one row.
+func ParseCSV(body []byte, specs []serving.Spec) ([]serving.Tensor, error) {
+	return parse(specs, func(r *rowinput.Reader) (*rowinput.Rows, error) {
+		rows, headed, err := r.CSV(body)
+		if headed {
+			err = &rowinput.RowError{Err: errors.New("is a header: want only rows")}
+		}
+		return rows, err
+	})
 }
 
-// parse decodes one JSON row and appends its values to the model's input tensors, which specs describes.
-func parse(row json.RawMessage, specs []serving.Spec, tensors []serving.Tensor) error {
-	var fields map[string]json.RawMessage
-	if bytes.HasPrefix(row, []byte("{")) {
-		if err := json.Unmarshal(row, &fields); err != nil {
-			return err
-		}
-	} else if len(specs) > 1 {
-		return fmt.Errorf("the model has %d inputs: each row must be an object that names them", len(specs))
+func parse(specs []serving.Spec, read func(*rowinput.Reader) (*rowinput.Rows, error)) ([]serving.Tensor, error) {
+	var columns []string
+	for _, s := range specs {
+		columns = append(columns, s.Columns...)
 	}
-	for k, spec := range specs {
-		value := row
-		if fields != nil {
-			var ok bool
-			if value, ok = fields[spec.Name]; !ok {
-				var err error
-				if value, err = named(fields, spec); err != nil {
-					return err
-				}
-			}
-		}
-		if len(spec.Shape) == 1 {
-			value = slices.Concat([]byte("["), value, []byte("]")) // one scalar per row
-		}
-		if !bytes.HasPrefix(value, []byte("[")) {
-			return fmt.Errorf("%s is %.40s, want an array: each row needs its own brackets", spec.Name, value)
-		}
-		spec, err := sized(value, spec, &tensors[k])
-		if err != nil {
-			return fmt.Errorf("%s: %w", spec.Name, err)
-		}
-		numbers, err := v2.Numbers(value, spec.Type, spec.Row())
-		if err != nil {
-			return fmt.Errorf("%s: %w", spec.Name, err)
-		}
-		if n := spec.Type.Count(numbers); n != spec.Row() {
-			return fmt.Errorf("%s has %d numbers, want %d", spec.Name, n, spec.Row())
-		}
-		tensors[k].Data = append(tensors[k].Data, numbers...)
+	r, err := rowinput.New(specs, rowinput.Options{Columns: columns})
+	if err != nil {
+		return nil, err
 	}
-	return nil
+	rows, err := read(r)
+	if e := (*rowinput.RowError)(nil); errors.As(err, &e) {
+		return nil, &Error{e.Row, e.Err}
+	} else if err != nil {
+		return nil, err
+	}
+	return rows.Input(0, rows.Len(), nil), nil
 }
 
-// named converts a JSON row that is keyed by table column names to a JSON array in the order of spec.Columns.
-func named(fields map[string]json.RawMessage, spec serving.Spec) (json.RawMessage, error) {
-	if len(spec.Columns) == 0 || len(spec.Columns) != spec.Row() {
-		return nil, fmt.Errorf("has no %s", spec.Name)
-	}
-	keys := slices.Sorted(maps.Keys(fields))
-	row := []byte("[")
-	for i, column := range spec.Columns {
-		k := text.Find(keys, column)
-		if k < 0 {
-			return nil, fmt.Errorf("has no %q", column)
-		}
-		if i > 0 {
-			row = append(row, ',')
-		}
-		row = append(row, fields[keys[k]]...)
-	}
-	return append(row, ']'), nil
+// AppendField parses a field of a text file and appends it as a tensor element. It is for models whose bundles do
+// not describe their columns.
+func AppendField(out []byte, field string, t serving.Type) ([]byte, error) {
+	return rowinput.AppendField(out, field, t)
 }
 
 // Append appends row i of a model's outputs to out as JSON. It returns an *Error for values that JSON cannot

@@ -26,8 +26,8 @@ func TestRowsOfAnyLength(t *testing.T) {
 		{words, []string{`["a,[", "b\",]"]`}, []int{1, 2}, ""},
 		{ids, []string{"[1, 2]", "[4, 5, 6]"}, nil, "row 1: ids: a row of shape [3] after others of [2]"},
 		{ids, []string{"7"}, nil, "want an array: each row needs its own brackets"},
-		{ids, []string{"[]"}, nil, "has 0 numbers, want 1"},
-		{pairs, []string{"[1, 2]"}, nil, "as deep as the model's dimensions"},
+		{ids, []string{"[]"}, nil, "a row of shape [0], the model takes [-1]"},
+		{pairs, []string{"[1, 2]"}, nil, "a row of shape [2], the model takes [-1 2]"},
 		{[]serving.Spec{{Name: "k", Type: serving.UINT8}}, []string{"1"}, nil, "has no rows"},
 	} {
 		raw := make([]json.RawMessage, len(x.rows))

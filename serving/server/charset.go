@@ -14,7 +14,7 @@ import (
 func inUTF8(h http.Header, body []byte) ([]byte, error) {
 	media, parameters, _ := mime.ParseMediaType(h.Get("Content-Type"))
 	charset := parameters["charset"]
-	if media != inCSV.media || charset == "" || utf8.Valid(body) {
+	if media != inCSV || charset == "" || utf8.Valid(body) {
 		return body, nil
 	}
 	decoded, err := text.DecodeAs(body, charset)

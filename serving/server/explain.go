@@ -15,10 +15,10 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/explain"
+	"github.com/gorun-ml/gorun/serving/internal/rowinput"
 	"github.com/gorun-ml/gorun/serving/queue"
 	"github.com/gorun-ml/gorun/serving/repository"
 	"github.com/gorun-ml/gorun/serving/rows"
-	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
 // Limits on :explain requests. An explanation costs hundreds of predictions, so only one request is explained at a
@@ -101,8 +101,8 @@ func (s *Server) explain(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer give()
-	media, accepted := inJSON.media, r.Header.Get("Accept")
-	if strings.Contains(accepted, inPNG) && !strings.Contains(accepted, inJSON.media) {
+	media, accepted := inJSON, r.Header.Get("Accept")
+	if strings.Contains(accepted, inPNG) && !strings.Contains(accepted, inJSON) {
 		media = inPNG
 	}
 	out, err := s.inTurn(r.Context(), name, text.NullForNaN(body), media)
@@ -208,22 +208,14 @@ func (s *Server) explainBy(ctx context.Context, v *repository.Version, q explain
 // returns the function that encodes their predictions.
 func instancesFor(v *repository.Version, list []json.RawMessage) (in []serving.Tensor, write func([]serving.Tensor) ([]byte, error), err error) {
 	large := fmt.Errorf("the rows exceed %d MiB as tensors: send fewer", explainBytes>>20)
-	if reader, ok := v.Texts.(*tabular.Reader); ok {
-		if reader.Bytes(len(list)) > explainBytes {
-			return nil, nil, large
-		}
-		t := table{version: v, reader: reader}
-		if t.rows, err = reader.Objects(list); err != nil {
-			return nil, nil, err
-		}
-		return t.rows.Input(0, t.rows.Len(), nil), t.predictions, nil
+	if reader, ok := v.Texts.(*rowinput.Reader); ok && reader.Bytes(len(list)) > explainBytes {
+		return nil, nil, large
 	}
-	in, err = rows.Parse(list, v.Inputs())
-	if err != nil && v.Texts != nil {
-		if texts, bad := rows.Parse(list, v.Texts.Specs()); bad == nil {
-			in, err = texts, nil
-		}
+	t, err := readTable(v, fromList(list))
+	if err != nil {
+		return nil, nil, err
 	}
+	in = t.input()
 	size := 0
 	for _, t := range in {
 		size += len(t.Data)
@@ -231,5 +223,5 @@ func instancesFor(v *repository.Version, list []json.RawMessage) (in []serving.T
 			return nil, nil, large
 		}
 	}
-	return in, predictions, err
+	return in, func(outputs []serving.Tensor) ([]byte, error) { return t.predictions(outputs, t.warnings()) }, nil
 }

@@ -101,10 +101,10 @@ func (s *Server) label(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	asked, _ := formats(r.Header)
-	receipt, err := s.labeller.Label(r.Context(), v.Model, body, asked.media == inCSV.media)
+	receipt, err := s.labeller.Label(r.Context(), v.Model, body, asked == inCSV)
 	if err != nil {
 		fail(w, status(err), err)
 		return
 	}
-	send(w, r, inJSON.media, receipt)
+	send(w, r, inJSON, receipt)
 }

@@ -93,7 +93,7 @@ func TestAnIDThatFitsNoHeaderIsOnlyInTheBody(t *testing.T) {
 	defer h.Close()
 	for _, id := range []string{`"a\u0000b"`, `"a\r\nSet-Cookie: b"`, `"` + strings.Repeat("a", maxIDBytes+1) + `"`} {
 		for path, body := range map[string]string{"/v1/models/sum:predict": `{"instances":[[1,2]]}`, "/v2/models/sum/infer": two} {
-			response, err := h.Client().Post(h.URL+path, inJSON.media, strings.NewReader(`{"id":`+id+`,`+body[1:]))
+			response, err := h.Client().Post(h.URL+path, inJSON, strings.NewReader(`{"id":`+id+`,`+body[1:]))
 			if err != nil {
 				t.Fatalf("%s with the id %s: %v", path, id, err)
 			}

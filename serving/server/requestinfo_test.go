@@ -96,7 +96,7 @@ func TestTheLogSaysWhatWasAsked(t *testing.T) {
 	text := strings.Split(strings.TrimSpace(lines.String()), "\n")
 	want := []map[string]any{
 		{"model": "sum", "version": "200", "id": "r7", "trace": trace, "status": 200., "rows": 2.},
-		{"model": "sum", "version": "200", "id": "r8", "status": 400., "error": "row 0: x has 1 numbers, want 2"},
+		{"model": "sum", "version": "200", "id": "r8", "status": 400., "error": "row 1: x has 1 numbers, want 2"},
 		{"model": "sum", "version": "100", "id": "7", "trace": trace, "status": "OK", "rows": 2.},
 	}
 	if len(text) != len(want) {

@@ -107,7 +107,7 @@ func TestTheProtocols(t *testing.T) {
 		{"GET /v1/models", "", 200, `{"models":["sum"]}`},
 		{"POST /v1/models/sum:predict", `{"instances":[[1,2],[3,4]]}`, 200, `{"predictions":[[203],[207]]}`},
 		{"POST /v1/models/sum:predict", `{"instances":[{"x":[1,2]}]}`, 200, `{"predictions":[[203]]}`},
-		{"POST /v1/models/sum:predict", `{"instances":[[1]]}`, 400, `row 0: x has 1 numbers, want 2`},
+		{"POST /v1/models/sum:predict", `{"instances":[[1]]}`, 400, `row 1: x has 1 numbers, want 2`},
 		{"POST /v1/models/sum:predict", `{"instances":[]}`, 400, `at least one row`},
 		{"POST /v1/models/sum:predict", `[[1,2]]`, 400, `{"error":"want {\"instances\": [row, ...]} with at least one row"}`},
 		{"GET /v1/models/sum:predict", "", 405, `requires a POST`},
@@ -142,9 +142,10 @@ func TestRowsAsCSV(t *testing.T) {
 		{"1,2\r\n3,4", csv + "; charset=utf-8", "*/*", 200, "203\n207\n"},
 		{"1,2", csv, json, 200, `{"predictions":[[203]]}`},
 		{`{"instances":[[1,2]]}`, json, csv, 200, "203\n"},
-		{"1,2\n3", csv, "", 400, `{"error":"row 1: has 1 numbers, want 2"}`},
-		{"a,b\n1,2", csv, "", 400, `{"error":"row 0: \"a\" is not a number"}`},
-		{"", csv, "", 400, `{"error":"row 0: has 1 numbers, want 2"}`},
+		{"1,2\n3", csv, "", 400, `{"error":"line 2 has 1 fields, want 2"}`},
+		{"a,b\n1,2", csv, "", 200, "y\n203"},
+		{"a,2\n1,2", csv, "", 400, `{"error":"row 1: column \"x.0\": \"a\" is not a number"}`},
+		{"", csv, "", 400, `{"error":"the request has no rows"}`},
 	} {
 		status, got := ask(t, "POST", h.URL+"/invocations", c.body, "Content-Type", c.kind, "Accept", c.accept)
 		if status != c.status || strings.TrimSpace(got) != strings.TrimSpace(c.want) {

@@ -46,7 +46,7 @@ func TestRowsOfColumns(t *testing.T) {
 	for body, want := range map[string]string{
 		`{"instances":[{"width":1,"id":7,"sepal_length":2}]}`: `{"predictions":[[303]]}`,
 		`{"instances":[{"x":[1,2]},[3,4]]}`:                   `{"predictions":[[303],[307]]}`,
-		`{"instances":[{"width":1}]}`:                         `row 0: has no \"sepal length\"`,
+		`{"instances":[{"width":1}]}`:                         `row 1: has no \"sepal length\"`,
 		`{"instances":[[1,null]]}`:                            `NaN`, // which this model answers, and JSON can't carry
 	} {
 		if _, got := ask(t, "POST", h.URL+"/v1/models/sum:predict", body); !strings.Contains(got, want) {

@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -16,8 +15,6 @@ import (
 	"github.com/gorun-ml/gorun/serving/internal/perrow"
 	"github.com/gorun-ml/gorun/serving/repository"
 	"github.com/gorun-ml/gorun/serving/rows"
-	"github.com/gorun-ml/gorun/serving/tabular"
-	"github.com/gorun-ml/gorun/serving/v2"
 )
 
 // In the KServe V1 protocol, a request is {"instances": [row, …]} and the response is {"predictions": [row, …]}. A
@@ -97,12 +94,12 @@ func (s *Server) predict(w http.ResponseWriter, r *http.Request, name string) {
 	}
 	asked, answered := formats(r.Header)
 	q := infoFrom(r.Context())
-	if asked.media == inJSON.media {
+	if asked == inJSON {
 		body = text.NullForNaN(body)
 		q.id = cmp.Or(idIn(body), q.id)
 	}
 	id := s.returnID(w, q)
-	outputs, answered, err := s.predictRows(r.Context(), name, body, asked, answered)
+	t, outputs, err := s.predictRows(r.Context(), name, body, asked)
 	if err != nil {
 		fail(w, status(err), err)
 		return
@@ -112,60 +109,41 @@ func (s *Server) predict(w http.ResponseWriter, r *http.Request, name string) {
 		return
 	}
 	csv := &rows.CSV{Verbatim: s.config.VerbatimCSV}
-	out, err := answered.write(csv, outputs)
+	var out []byte
+	if answered == inCSV {
+		out, err = t.lines(csv, outputs)
+	} else {
+		out, err = t.predictions(outputs, q.warnings)
+	}
 	if err != nil {
 		fail(w, status(err), err)
 		return
 	}
-	if id != "" && answered.media == inJSON.media {
+	if id != "" && answered == inJSON {
 		out = withID(out, id)
 	}
 	if csv.Guarded > 0 {
 		q.warnings = append(q.warnings, rows.GuardNotice(csv.Guarded))
 	}
 	warn(w.Header(), q.warnings)
-	send(w, r, answered.media, out)
+	send(w, r, answered, out)
 }
 
-// predictRows looks up a version of the named model, parses the request body in format f, and runs inference on its
-// rows. It returns the outputs and the response format. That is the argument answered, with its encoder replaced if
-// the model is tabular.
-func (s *Server) predictRows(ctx context.Context, name string, body []byte, f, answered format) ([]serving.Tensor, format, error) {
+// predictRows looks up a version of the named model, parses the request body of the given media type, and runs
+// inference on its rows.
+func (s *Server) predictRows(ctx context.Context, name string, body []byte, media string) (table, []serving.Tensor, error) {
 	for {
 		v, err := s.models.Lookup(name, "")
 		if err != nil {
-			return nil, answered, err
+			return table{}, nil, err
 		}
 		infoFrom(ctx).setVersion(v)
-		if _, ok := v.Texts.(*tabular.Reader); ok {
-			t, outputs, err := s.askTable(ctx, repository.Request{Model: name, ReadFor: v}, len(body), fromBody(body, f))
-			if errors.Is(err, repository.ErrUnknown) {
-				continue
-			}
-			if err == nil {
-				err = divisible(t.version, outputs, infoFrom(ctx).rows)
-			}
-			answered.write = asJSON(t.predictions)
-			if answered.media == inCSV.media {
-				answered.write = t.lines
-			}
-			return outputs, answered, err
-		}
-		in, err := f.parse(body, v.Inputs())
-		if err != nil && v.Texts != nil {
-			if texts, bad := f.parse(body, v.Texts.Specs()); bad == nil {
-				in, err = texts, nil
-			}
-		}
-		if err != nil {
-			return nil, answered, &serving.BadRequest{Err: err}
-		}
-		by, outputs, err := s.ask(ctx, repository.Request{Model: name, In: in, ReadFor: v})
+		t, outputs, err := s.askTable(ctx, repository.Request{Model: name, ReadFor: v}, len(body), fromBody(body, media))
 		if err == nil {
-			err = divisible(by, outputs, in[0].Rows())
+			err = divisible(t.version, outputs, t.rows.Len())
 		}
 		if !errors.Is(err, repository.ErrUnknown) { // otherwise the version was just unloaded, so retry
-			return outputs, answered, err
+			return t, outputs, err
 		}
 	}
 }
@@ -186,86 +164,21 @@ func divisible(v *repository.Version, outputs []serving.Tensor, n int) error {
 	return &serving.BadRequest{Err: fmt.Errorf("%w: use POST /v2/models/%s/infer, which returns whole outputs", err, v.Model)}
 }
 
-// A format is a media type for KServe V1 requests and responses, JSON or CSV, with the functions that parse and
-// encode its rows.
-type format struct {
-	media string
-	parse func(body []byte, specs []serving.Spec) ([]serving.Tensor, error)
-	write encoder
-}
-
-// An encoder encodes a model's outputs as a response body. Only CSV encoders use the csv argument, which escapes
-// spreadsheet formulas.
-type encoder func(csv *rows.CSV, outputs []serving.Tensor) ([]byte, error)
-
-func asJSON(write func([]serving.Tensor) ([]byte, error)) encoder {
-	return func(_ *rows.CSV, outputs []serving.Tensor) ([]byte, error) { return write(outputs) }
-}
-
-var (
-	inJSON = format{"application/json", instances, asJSON(predictions)}
-	inCSV  = format{"text/csv", rows.ParseCSV, lines}
-)
+// The media types of KServe V1 requests and responses.
+const inJSON, inCSV = "application/json", "text/csv"
 
 // formats returns the formats of the request and the response. They are the same unless the Accept header selects
 // the other format.
-func formats(h http.Header) (asked, answered format) {
+func formats(h http.Header) (asked, answered string) {
 	asked = inJSON
-	if strings.HasPrefix(h.Get("Content-Type"), inCSV.media) {
+	if strings.HasPrefix(h.Get("Content-Type"), inCSV) {
 		asked = inCSV
 	}
 	switch accepted := h.Get("Accept"); {
-	case strings.Contains(accepted, inJSON.media):
+	case strings.Contains(accepted, inJSON):
 		return asked, inJSON
-	case strings.Contains(accepted, inCSV.media):
+	case strings.Contains(accepted, inCSV):
 		return asked, inCSV
 	}
 	return asked, asked
-}
-
-// instances parses the rows of a JSON request into tensors.
-func instances(body []byte, specs []serving.Spec) ([]serving.Tensor, error) {
-	var request struct {
-		Instances json.RawMessage `json:"instances"`
-	}
-	if short, arrays, ok := v2.Cut(body, "instances"); ok && len(arrays) == 1 && json.Unmarshal(short, &request) == nil {
-		if array, ok := v2.Pasted(request.Instances, arrays); ok {
-			if elements, ok := v2.Elements(array); ok {
-				if in, err := rows.Parse(elements, specs); err == nil {
-					return in, nil
-				}
-			}
-		}
-	}
-	// The rows are not plain numbers, or are invalid. Use the general parser, which reports errors.
-	instances, err := listed(body)
-	if err != nil {
-		return nil, err
-	}
-	return rows.Parse(instances, specs)
-}
-
-// lines encodes outputs as CSV, one line per row.
-func lines(csv *rows.CSV, outputs []serving.Tensor) (out []byte, err error) {
-	for i := range outputs[0].Rows() {
-		if out, err = csv.Append(out, outputs, i); err != nil {
-			return nil, err
-		}
-	}
-	return out, nil
-}
-
-// predictions encodes outputs as a KServe V1 JSON response.
-func predictions(outputs []serving.Tensor) ([]byte, error) {
-	out := []byte(`{"predictions":[`)
-	var err error
-	for i := range outputs[0].Rows() {
-		if i > 0 {
-			out = append(out, ',')
-		}
-		if out, err = rows.Append(out, outputs, i); err != nil {
-			return nil, err
-		}
-	}
-	return append(out, `]}`...), nil
 }

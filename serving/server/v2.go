@@ -14,8 +14,10 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/internal/openai"
+	"github.com/gorun-ml/gorun/serving/internal/rowinput"
 	"github.com/gorun-ml/gorun/serving/repository"
 	"github.com/gorun-ml/gorun/serving/tabular"
+	"github.com/gorun-ml/gorun/serving/texts"
 	"github.com/gorun-ml/gorun/serving/trace"
 	"github.com/gorun-ml/gorun/serving/v2"
 )
@@ -172,6 +174,11 @@ func (s *Server) ask(ctx context.Context, request repository.Request) (*reposito
 		}
 		q.setVersion(v)
 		q.took = time.Since(begin)
+		if reader, ok := v.Texts.(*texts.Reader); ok && err == nil {
+			if warning := (*rowinput.Texts)(reader).Truncation(in, 0); warning != "" {
+				q.warnings = append(q.warnings, warning)
+			}
+		}
 		span.Text("model", v.Model)
 		span.Text("version", v.Name())
 		span.Number("rows", q.rows)

@@ -5,72 +5,49 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
-	"github.com/gorun-ml/gorun/serving/v2"
+	"github.com/gorun-ml/gorun/serving/internal/rowinput"
 )
 
 // A Reader converts strings to the token IDs or hash buckets that a text model with a single input takes.
-type Reader struct {
-	input   serving.Spec
-	numbers func(text string, to []int) error // to is one zeroed row
-}
+type Reader rowinput.Texts
 
 // For returns a Reader for a model whose bundle describes its text preprocessing, and nil for any other model.
 func For(p *bundle.Preprocessing, inputs []serving.Spec) *Reader {
 	if p == nil || len(inputs) != 1 || len(inputs[0].Shape) != 2 || !inputs[0].Batched() || inputs[0].Row() < 1 {
 		return nil
 	}
-	r := &Reader{input: inputs[0]}
+	input := inputs[0]
+	var encode func(text string, to []int) error
+	count := func(text string) int { // encodes into a longer row, and looks for the first unused element
+		row := slices.Repeat([]int{-1}, input.Row()+1)
+		_ = encode(text, row) // Read reports the error
+		return slices.Index(append(row, -1), -1)
+	}
 	switch {
-	case p.Hashing != nil && hashes(*p.Hashing) && p.Hashing.Most == r.input.Row():
-		r.numbers = func(text string, to []int) error {
+	case p.Hashing != nil && hashes(*p.Hashing) && p.Hashing.Most == input.Row():
+		encode = func(text string, to []int) error {
 			Hash(text, *p.Hashing, to)
 			return nil
 		}
 	case p.Tokenizer != nil:
-		r.numbers = tokenized(*p.Tokenizer)
+		encode, count = tokenized(*p.Tokenizer)
 	case len(p.Tokens) > 0:
-		r.numbers = vocabularyOf(p.Tokens).number
+		encode = vocabularyOf(p.Tokens).number
 	default:
 		return nil
 	}
-	return r
+	return (*Reader)(rowinput.NewTexts(input, encode, count))
 }
 
 // Specs returns the input that r accepts in place of the model's input: one string per row.
-func (r *Reader) Specs() []serving.Spec {
-	return []serving.Spec{{Name: r.input.Name, Type: serving.BYTES, Shape: []int{serving.Open}}}
-}
+func (r *Reader) Specs() []serving.Spec { return (*rowinput.Texts)(r).Specs() }
 
 // Read converts text input to the model's input. It returns any other input unchanged.
 func (r *Reader) Read(in []serving.Tensor) ([]serving.Tensor, error) {
-	if len(in) != 1 || in[0].Type != serving.BYTES || in[0].Name != r.input.Name {
-		return in, nil // the model validates it
-	}
-	texts, err := serving.Strings(in[0].Data)
-	if err != nil {
-		return nil, err
-	}
-	if len(texts) == 0 || len(texts) != in[0].Rows() {
-		return nil, fmt.Errorf("input %s has %d strings and shape %v: want one string per row", r.input.Name, len(texts), in[0].Shape)
-	}
-	out := serving.Tensor{Name: r.input.Name, Type: r.input.Type, Shape: []int{len(texts), r.input.Row()}}
-	row := make([]int, r.input.Row())
-	for i, text := range texts {
-		clear(row)
-		if err := r.numbers(text, row); err != nil {
-			return nil, fmt.Errorf("text %d: %w", i+1, err)
-		}
-		for _, v := range row {
-			if out.Data, err = v2.AppendNumber(out.Data, strconv.Itoa(v), out.Type); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return []serving.Tensor{out}, nil
+	return (*rowinput.Texts)(r).Read(in)
 }
 
 // Engine wraps a serving.Engine so that it accepts text.

@@ -8,10 +8,17 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/tokens"
 )
 
-// tokenized returns a function that tokenizes text as Tokenizer.Padded did in training. The tokenizer is parsed on
-// first use.
-func tokenized(by bundle.Tokenizer) func(text string, to []int) error {
+// tokenized returns functions that tokenize text as Tokenizer.Padded did in training, and count its tokens. The
+// tokenizer is parsed on first use.
+func tokenized(by bundle.Tokenizer) (encode func(text string, to []int) error, count func(text string) int) {
 	read := sync.OnceValues(func() (*tokens.Tokenizer, error) { return tokens.ParseTokenizer(by.File) })
+	count = func(text string) int {
+		tokenizer, err := read()
+		if err != nil {
+			return 0 // encode reports the error
+		}
+		return len(tokenizer.Encode(text))
+	}
 	return func(text string, to []int) error {
 		tokenizer, err := read()
 		if err != nil {
@@ -27,5 +34,5 @@ func tokenized(by bundle.Tokenizer) func(text string, to []int) error {
 			to[i] = int(token)
 		}
 		return err
-	}
+	}, count
 }

@@ -164,6 +164,9 @@ func AppendNumber(out []byte, s string, t serving.Type) ([]byte, error) {
 		}
 		half := kernels.Vector{Type: halves[t], Bytes: make([]byte, 2)}
 		kernels.Convert(half, kernels.Of([]float32{float32(v)}))
+		if stored, _ := fraction(t, half.Bytes); math.IsInf(stored, 0) && !math.IsInf(v, 0) {
+			return nil, notA(s, t)
+		}
 		return append(out, half.Bytes...), nil
 	case serving.BYTES:
 		return serving.AppendString(out, s), nil

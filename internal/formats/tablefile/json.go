@@ -112,24 +112,18 @@ func appendQuoted(out []byte, s string) []byte {
 	return append(out, quoted...)
 }
 
-// Flatten returns a JSON row with extra top-level keys for the file's Hive partition columns and for each nested
-// value. The row must be valid JSON, and is unchanged unless it is an object. Its original keys come last, so that
-// they take precedence. The second argument is the result of OwnKeys: partition columns that are not added, because
-// the file itself contains them.
-func (r *Reader) Flatten(row []byte, own []string) []byte {
+// WithPartition returns a valid JSON row with extra keys for the file's Hive partition columns, if it is an object. Its
+// original keys come last, so that they take precedence. own is the result of OwnKeys: partition columns that are not
+// added, because the file itself contains them.
+func (r *Reader) WithPartition(row []byte, own []string) []byte {
 	keys := slices.DeleteFunc(r.keys(), func(k Key) bool { return slices.Contains(own, k.Name) })
-	if row[0] != '{' || len(keys) == 0 && !bytes.ContainsAny(row[1:], "{[") {
+	if row[0] != '{' || len(keys) == 0 {
 		return row
 	}
 	flat := []byte("{")
 	for _, key := range keys {
 		flat = append(appendQuoted(append(appendQuoted(flat, key.Name), ':'), key.Value), ',')
 	}
-	Members(row, func(name, value string) {
-		if strings.ContainsAny(name, ".[") {
-			flat = append(append(append(appendQuoted(flat, name), ':'), value...), ',')
-		}
-	})
 	if bytes.TrimSpace(row[1:])[0] == '}' {
 		flat = bytes.TrimSuffix(flat, []byte(","))
 	}

@@ -49,8 +49,8 @@ var architecture = rules{
 		"github.com/spf13":                {"launcher/gorun", "launcher/internal/cli/..."},
 		"github.com/rs/zerolog":           {"launcher", "launcher/{gorun,journal}", "launcher/internal/..."},
 
-		// The tests of learn/table write Parquet metadata.
-		"github.com/parquet-go":      {"worker/data/parquet", "serving/kept", "learn/table"},
+		// The tests of learn/table and serving/server write Parquet metadata and lists.
+		"github.com/parquet-go":      {"worker/data/parquet", "internal/formats/tablefile", "serving/{kept,server}", "learn/table"},
 		"github.com/xuri":            {"internal/formats/tablefile"},
 		"github.com/mmcloughlin/avo": {"kernels/..."},
 

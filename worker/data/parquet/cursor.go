@@ -127,8 +127,8 @@ func (c column) firstList(groups []parquet.RowGroup) (length int, err error) {
 // Read.
 func (c *Cursor) Select(leaf int, texts bool) (int, error) {
 	l := c.Leaves[leaf]
-	if l.List > 0 && (texts || l.Holds == HoldsTexts) {
-		return 0, fmt.Errorf("column %q has lists, which can only be read as numbers", l.Name)
+	if l.List > 0 && !texts && l.Holds == HoldsTexts {
+		return 0, fmt.Errorf("column %q has lists of strings, which can't be read as numbers", l.Name)
 	}
 	c.streams = append(c.streams, &stream{column: c.columns[leaf], width: max(l.List, 1), texts: texts})
 	return len(c.streams) - 1, nil
@@ -175,11 +175,11 @@ func (c *Cursor) Numbers(selected int) []float32 {
 	return s.numbers[s.from*s.width : s.to*s.width]
 }
 
-// Texts returns a selected column's values for the rows of the last Read. Nulls are "". The slice is valid until
-// the next Read.
+// Texts returns a selected column's values for the rows of the last Read. Lists are concatenated, and nulls are "".
+// The slice is valid until the next Read.
 func (c *Cursor) Texts(selected int) []string {
 	s := c.streams[selected]
-	return s.words[s.from:s.to]
+	return s.words[s.from*s.width : s.to*s.width]
 }
 
 // Close closes the file.

@@ -103,7 +103,7 @@ func FuzzCursor(f *testing.F) {
 			if err != nil {
 				return
 			}
-			if texts && len(c.Texts(k)) != rows || !texts && len(c.Numbers(k)) != rows*max(leaf.List, 1) {
+			if texts && len(c.Texts(k)) != rows*max(leaf.List, 1) || !texts && len(c.Numbers(k)) != rows*max(leaf.List, 1) {
 				t.Errorf("column %q has not the values of %d rows", leaf.Name, rows)
 			}
 		}

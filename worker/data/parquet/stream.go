@@ -34,6 +34,7 @@ type stream struct {
 	listed   bool      // a list is in progress
 	length   int       // its length so far
 	elements []float32 // the non-null values of a page of lists
+	spelled  []string  // the same as text
 
 	asNumbers decoder[float32]
 	asWords   decoder[string]
@@ -53,7 +54,7 @@ func (s *stream) close() {
 func (s *stream) advance(rows int) (err error) {
 	if s.to+rows > s.ready {
 		if s.texts {
-			s.words = append(s.words[:0], s.words[s.to:]...)
+			s.words = append(s.words[:0], s.words[s.to*s.width:]...)
 		} else {
 			s.numbers = append(s.numbers[:0], s.numbers[s.to*s.width:]...)
 		}
@@ -156,10 +157,20 @@ func (s *stream) skip(rows int) (err error) {
 
 // takeLists appends all values of the current page to the buffer. The column must have lists.
 func (s *stream) takeLists() error {
-	levels, full := s.page.DefinitionLevels(), byte(s.leaf.MaxDefinitionLevel())
-	s.elements = s.asNumbers.take(s.elements[:0], bytes.Count(levels, []byte{full}))
+	present := bytes.Count(s.page.DefinitionLevels(), []byte{byte(s.leaf.MaxDefinitionLevel())})
 	s.left = 0
-	present := s.elements
+	if s.texts {
+		s.spelled = s.asWords.take(s.spelled[:0], present)
+		return appendLists(s, &s.words, s.spelled, "")
+	}
+	s.elements = s.asNumbers.take(s.elements[:0], present)
+	return appendLists(s, &s.numbers, s.elements, float32(math.NaN()))
+}
+
+// appendLists appends the current page's lists to the buffer out. present holds their values other than nulls, for
+// which it appends none.
+func appendLists[T any](s *stream, out *[]T, present []T, none T) error {
+	levels, full := s.page.DefinitionLevels(), byte(s.leaf.MaxDefinitionLevel())
 	for i, repetition := range s.page.RepetitionLevels() {
 		if repetition == 0 {
 			if err := s.endList(); err != nil {
@@ -168,20 +179,22 @@ func (s *stream) takeLists() error {
 			s.listed = true
 		}
 		if levels[i] == full {
-			s.numbers, present, s.length = append(s.numbers, present[0]), present[1:], s.length+1
+			*out, present, s.length = append(*out, present[0]), present[1:], s.length+1
 		} else if int(levels[i]) >= s.element {
-			s.numbers, s.length = append(s.numbers, float32(math.NaN())), s.length+1
+			*out, s.length = append(*out, none), s.length+1
 		}
 	}
 	return nil
 }
 
 // endList completes the current row of a list column, and returns an error if its list has the wrong length. A row
-// without a list gets one NaN per element.
+// without a list gets one null per element.
 func (s *stream) endList() error {
 	switch {
 	case !s.listed:
 		return nil
+	case s.length == 0 && s.texts:
+		s.words = append(s.words, make([]string, s.width)...)
 	case s.length == 0:
 		s.numbers = append(s.numbers, nans(s.width)...)
 	case s.length != s.width:

@@ -8,7 +8,7 @@ import (
 )
 
 // A Column describes a column for a Writer. The field Zero specifies the column's Go type by example; its value is
-// ignored.
+// ignored. A column of type *int64 or *string is nullable.
 type Column struct {
 	Name string
 	Zero any
@@ -68,6 +68,10 @@ func node(zero any) (parquet.Node, error) {
 		return parquet.Uint(64), nil
 	case string:
 		return parquet.String(), nil
+	case *int64:
+		return parquet.Optional(parquet.Int(64)), nil
+	case *string:
+		return parquet.Optional(parquet.String()), nil
 	}
 	return nil, fmt.Errorf("cannot write values of type %T", zero)
 }
@@ -75,10 +79,24 @@ func node(zero any) (parquet.Node, error) {
 // Write adds a row. Each value must have the type of its column.
 func (w *Writer) Write(values []any) error {
 	for i, v := range values {
-		w.row[i] = parquet.ValueOf(v).Level(0, 0, i)
+		switch v := v.(type) {
+		case *int64:
+			w.row[i] = nullable(v, i)
+		case *string:
+			w.row[i] = nullable(v, i)
+		default:
+			w.row[i] = parquet.ValueOf(v).Level(0, 0, i)
+		}
 	}
 	_, err := w.to.WriteRows([]parquet.Row{w.row})
 	return err
+}
+
+func nullable[T any](v *T, column int) parquet.Value {
+	if v == nil {
+		return parquet.NullValue().Level(0, 0, column)
+	}
+	return parquet.ValueOf(*v).Level(0, 1, column)
 }
 
 // Close flushes the buffered rows and writes the file's footer.

@@ -87,7 +87,7 @@ columns by name.`,
 	f.SortFlags = false
 	f.StringVarP(&o.output, "output", "o", "", "write the predictions to `FILE`")
 	f.StringSliceVar(&o.columns, "columns", nil, "`NAMES` of the table columns to feed to the model, in input order")
-	f.StringSliceVar(&o.missing, "missing", nil, "treat `NUMBERS` as missing values: one for all columns, or one per column")
+	f.StringSliceVar(&o.missing, "missing", nil, "replace missing values with `NUMBERS`: one for all columns, or one per column")
 	f.BoolVar(&o.strict, "strict", false, "reject categories not seen in training (default: warn and treat them as missing)")
 	f.StringVar(&o.charset, "encoding", "", "text `ENCODING` of INPUT, such as windows-1252 (default: detected)")
 	f.StringSliceVar(&o.names, "names", nil, "column `NAMES` for an INPUT without a header; ... stands for the remaining columns")

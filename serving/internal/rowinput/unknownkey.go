@@ -1,4 +1,4 @@
-package tabular
+package rowinput
 
 import (
 	"fmt"
@@ -23,7 +23,7 @@ const maxUnknownKeys, comparedBytes = 100, 100
 // noteUnknownKeys records the JSON keys of the last row that match no model column, as possible misspellings.
 // columns is the result of Match for keys.
 func (b *Rows) noteUnknownKeys(keys []string, columns []int) {
-	if b.reader.Sparse() || !slices.Contains(columns, -1) {
+	if b.reader.Sparse() || b.reader.plain || !slices.Contains(columns, -1) {
 		return
 	}
 	has := make([]bool, b.reader.Width())

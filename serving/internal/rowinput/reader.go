@@ -1,11 +1,18 @@
-// Package tabular (implementation detail) converts table rows to the input of a model that was trained on tabular data.
-// It matches columns by name, and parses numbers, categories and missing values in the same way as training. Start with
-// [For].
-package tabular
+// Package rowinput converts rows to a model's input tensors, for every model, file format and request route.
+//
+// A row's columns are the elements of the model's inputs, one input after another. The formats set them by cell
+// ([Rows.Text], [Rows.Number]) or by whole input ([SetArray]), and the [Reader] decides what a cell means. A Reader
+// from [ForTable] parses cells as gorun learn did in training. A plain Reader, from [New], parses them as the element
+// types of the inputs.
+//
+// Package tabular publishes Reader and Rows and must not gain names, so operations are added as functions, not methods.
+package rowinput
 
 import (
+	"errors"
 	"fmt"
 	"math/bits"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,13 +22,21 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// A Reader parses table rows into the input of one tabular model. It is safe for concurrent use.
+// A Reader parses table rows into the inputs of one model. It is safe for concurrent use once its columns are named.
 type Reader struct {
 	// Say, if not nil, is called with a warning when a request has a category that was not seen in training. It is
 	// called at most once per column.
 	Say func(warning string)
 
-	input      serving.Spec
+	inputs     []serving.Spec
+	input      serving.Spec // inputs[0]
+	starts     []int        // first column of each input, then the number of columns
+	plain      bool         // the model is not from gorun learn
+	options    Options
+	keys       []string // for a plain Reader, the name of each input in the rows
+	renamed    bool
+	indexed    sync.Once
+	lists      map[string]int // number of columns in each list or object, by text.Fold of its name
 	about      bundle.Preprocessing
 	exact      map[string]int // column index by name
 	folded     map[string]int // column index by text.Fold of the name; -1 if ambiguous
@@ -32,8 +47,37 @@ type Reader struct {
 	percentages bool // some column holds percentages
 }
 
-// For returns a Reader for a model, or nil if its bundle does not describe a tabular model.
-func For(p *bundle.Preprocessing, inputs []serving.Spec) *Reader {
+// Options configures a plain Reader.
+type Options struct {
+	Columns  []string // names of the columns, if the bundle has them
+	Missing  []string // replacements for missing numbers: one for all columns, or one per column
+	Complete bool     // a missing number without a replacement is an error instead of NaN
+}
+
+// New returns a plain Reader. An input with variable-length rows counts as one column.
+func New(inputs []serving.Spec, o Options) (*Reader, error) {
+	r := &Reader{inputs: inputs, starts: []int{0}, plain: true, options: o, about: bundle.Preprocessing{Table: &bundle.Table{}}}
+	if len(inputs) == 0 {
+		return nil, errors.New("the model has no inputs")
+	}
+	for _, s := range inputs {
+		if len(s.Shape) == 0 {
+			return nil, fmt.Errorf("input %s is a scalar and has no rows: use the Open Inference Protocol", s.Name)
+		}
+		width := 1
+		if !variable(s) {
+			width = s.Row()
+		}
+		r.keys, r.starts = append(r.keys, s.Name), append(r.starts, r.Width()+width)
+	}
+	if r.input = inputs[0]; len(o.Columns) == r.Width() {
+		r.about.Columns = o.Columns
+	}
+	return r, nil
+}
+
+// ForTable returns a Reader for a model, or nil if its bundle does not describe a tabular model.
+func ForTable(p *bundle.Preprocessing, inputs []serving.Spec) *Reader {
 	if p == nil || p.Table == nil || len(inputs) != 1 {
 		return nil
 	}
@@ -41,7 +85,8 @@ func For(p *bundle.Preprocessing, inputs []serving.Spec) *Reader {
 	if in.Type != serving.FP32 || len(in.Shape) != 2 || !in.Batched() || in.Row() != p.Width() || in.Row() < 1 {
 		return nil
 	}
-	r := &Reader{input: in, about: *p, categories: make(map[int]*text.Categories), formats: make(map[int]text.Format)}
+	r := &Reader{inputs: inputs, input: in, starts: []int{0, in.Row()}, about: *p}
+	r.categories, r.formats = make(map[int]*text.Categories), make(map[int]text.Format)
 	for c, name := range p.Columns {
 		if list, ok := p.Table.Categories[name]; ok && name == p.Table.Target { // a column of labels
 			r.categories[c] = text.NewClasses(list)
@@ -51,16 +96,28 @@ func For(p *bundle.Preprocessing, inputs []serving.Spec) *Reader {
 			r.formats[c], r.percentages = f, r.percentages || text.Percentage(f.Unit)
 		}
 	}
-	r.index()
 	return r
 }
 
 func (r *Reader) index() {
-	r.exact, r.folded = make(map[string]int), make(map[string]int)
+	r.exact, r.folded, r.lists = make(map[string]int), make(map[string]int), make(map[string]int)
 	for c, name := range r.about.Columns {
 		r.exact[name] = c
-		enter(r.folded, text.Fold(name), c)
+		name = text.Fold(name)
+		enter(r.folded, name, c)
+		for i := range len(name) {
+			if name[i] == '[' || name[i] == '.' {
+				r.lists[name[:i]]++
+			}
+		}
 	}
+}
+
+// nested returns the number of columns that are elements or members of name, such as name[0] or name.inner.
+func (r *Reader) nested(name string) (columns int, ok bool) {
+	r.indexed.Do(r.index)
+	columns, ok = r.lists[text.Fold(name)]
+	return columns, ok
 }
 
 // enter records a column's index (at) under key. If the key is already present, it records -1 instead, because the
@@ -72,26 +129,57 @@ func enter(places map[string]int, key string, at int) {
 	places[key] = at
 }
 
-// Rename replaces the column names, which are given in the model's order. Call it before reading any rows.
+// Rename replaces the column names, which are given in the model's order. For a model that is not from gorun learn,
+// there may instead be one name per input. Call it before reading any rows.
 func (r *Reader) Rename(names []string) error {
-	if len(names) != r.Width() {
-		return fmt.Errorf("--columns names %d columns, the model takes %d", len(names), r.Width())
-	}
 	table := *r.about.Table
 	table.Numbered = nil
-	r.about.Columns, r.about.Table = names, &table
-	r.index()
-	if len(r.exact) < len(names) {
+	switch {
+	case len(slices.Compact(slices.Sorted(slices.Values(names)))) < len(names):
 		return fmt.Errorf("--columns names a column twice: want %d different ones", len(names))
+	case r.plain && len(names) == len(r.inputs):
+		r.keys, r.about.Columns = names, nil
+	case len(names) == r.Width():
+		r.keys, r.about.Columns = nil, names
+	default:
+		return fmt.Errorf("--columns names %d columns, the model takes %d", len(names), r.Width())
 	}
+	r.about.Table, r.renamed = &table, true
+	r.index()
 	return nil
 }
 
 // Width returns the number of columns that the model takes.
-func (r *Reader) Width() int { return r.input.Row() }
+func (r *Reader) Width() int { return r.starts[len(r.starts)-1] }
+
+// width returns the number of columns of input k.
+func (r *Reader) width(k int) int { return r.starts[k+1] - r.starts[k] }
+
+// locate returns the input that a column belongs to, and the column's index among that input's.
+func (r *Reader) locate(column int) (k, at int) {
+	if len(r.inputs) > 1 {
+		k, _ = slices.BinarySearch(r.starts[1:], column+1)
+	}
+	return k, column - r.starts[k]
+}
+
+// InputOf returns the index and spec of the input that a column belongs to, and the input's columns [from, to).
+func InputOf(r *Reader, column int) (k int, s serving.Spec, from, to int) {
+	k, _ = r.locate(column)
+	return k, r.inputs[k], r.starts[k], r.starts[k+1]
+}
 
 // Name returns the name of the column at an index in the model's input.
-func (r *Reader) Name(column int) string { return r.about.Column(column) }
+func (r *Reader) Name(column int) string {
+	k, at := r.locate(column)
+	switch {
+	case !r.plain || len(r.about.Columns) > 0:
+		return r.about.Column(column)
+	case r.width(k) == 1:
+		return r.keys[k]
+	}
+	return r.keys[k] + "." + strconv.Itoa(at)
+}
 
 // Categorical reports whether a column is categorical.
 func (r *Reader) Categorical(column int) bool { return r.categories[column] != nil }
@@ -122,7 +210,10 @@ func (r *Reader) Batch(most int) int {
 	return min(most, 1<<(bits.Len(uint(fit))-1)) // engines pad a batch to a power of two
 }
 
-// column returns a column's index in the model's input, or -1. exact is false if the name differs in case, spaces
+// excess is the result of column for an element beyond the end of a list that the model takes.
+const excess = -2
+
+// column returns a column's index in the model's input, excess or -1. exact is false if the name differs in case, spaces
 // or underscores.
 func (r *Reader) column(name string) (at int, exact bool) {
 	if n := r.about.Table.Numbered; n != nil {
@@ -133,13 +224,20 @@ func (r *Reader) column(name string) (at int, exact bool) {
 		}
 		return number - n.From, digits == strconv.Itoa(number)
 	}
+	r.indexed.Do(r.index)
 	if at, ok := r.exact[name]; ok {
 		return at, true
 	}
 	if at, ok := r.folded[text.Fold(name)]; ok {
 		return at, false
 	}
-	return -1, false
+	if list, i, bracket := cutIndex(name); bracket && name != r.Target() && !r.renamed {
+		_, last := r.folded[text.Fold(list)+"["+strconv.Itoa(i-1)+"]"]
+		if n, _ := r.nested(list); last && n == i {
+			return excess, false
+		}
+	}
+	return r.inputColumn(name)
 }
 
 // Match returns the index of the model column for each name in a header, or -1 for a name that matches none.
@@ -154,6 +252,9 @@ func (r *Reader) Match(names []string) ([]int, error) {
 			columns[k] = c
 			other, taken := by[c]
 			switch {
+			case c == excess:
+				list, _, _ := cutIndex(name)
+				return nil, fmt.Errorf("has %q, so its list %q is longer than the model's: give one of the model's length", name, list)
 			case c < 0:
 			case !taken:
 				by[c] = k
@@ -201,19 +302,24 @@ func (r *Reader) lacks(found []int) error {
 	if absent > told {
 		list += fmt.Sprintf(" and %d more", absent-told)
 	}
-	return &AbsentError{list, absent}
+	return &AbsentError{list, absent, r.plain && (len(r.about.Columns) == 0 || r.renamed)}
 }
 
 // An AbsentError reports columns that the model requires but the rows lack.
 type AbsentError struct {
 	names string
 	count int
+	plain bool // the names are not those of a training table
 }
 
 // Error lists the missing columns.
 func (e *AbsentError) Error() string {
-	if e.count == 1 {
-		return fmt.Sprintf("has no column %s, which the model was trained with", e.names)
+	noun, why := "column", ", which the model was trained with"
+	if e.count > 1 {
+		noun = "columns"
 	}
-	return fmt.Sprintf("has no columns %s, which the model was trained with", e.names)
+	if e.plain {
+		why = ""
+	}
+	return fmt.Sprintf("has no %s %s%s", noun, e.names, why)
 }

@@ -1,4 +1,4 @@
-package tabular
+package rowinput
 
 import (
 	"bytes"
@@ -20,7 +20,23 @@ const requestBytes = 64 << 20
 
 // request returns an empty Rows for parsing an inference request. Unlike other Rows, it records the text of each
 // cell whose category was not seen in training.
-func (r *Reader) request() *Rows { return &Rows{reader: r, requested: true} }
+func (r *Reader) request() *Rows {
+	b := r.Rows()
+	b.requested = true
+	return b
+}
+
+// A RowError reports a problem with one row of a request.
+type RowError struct {
+	Row int // zero-based
+	Err error
+}
+
+// Error returns the message, prefixed with the one-based row number.
+func (e *RowError) Error() string { return fmt.Sprintf("row %d: %v", e.Row+1, e.Err) }
+
+// Unwrap returns the underlying error.
+func (e *RowError) Unwrap() error { return e.Err }
 
 // UnseenCells returns the cells of a request whose categories were not seen in training, ordered by row and then as
 // in the request. They are NaN in the model's input.
@@ -41,6 +57,9 @@ func (b *Rows) remember(column int, field string) {
 // checkSize returns an error if a request's rows would exceed the size limit (see requestBytes) once they are
 // expanded to a dense input tensor. bytes is the size of the request.
 func (r *Reader) checkSize(rows, bytes int) error {
+	if r.plain { // every element is in the request
+		return nil
+	}
 	if most := max(requestBytes, 4*int64(bytes)) / r.Bytes(1); int64(rows) > max(most, 1) {
 		return fmt.Errorf("the model has %d columns, so a request can have at most %d rows: send fewer", r.Width(), max(most, 1))
 	}
@@ -60,7 +79,7 @@ func (r *Reader) Objects(rows []json.RawMessage) (*Rows, error) {
 	b := r.request()
 	for i, row := range rows {
 		if err := b.JSON(row); err != nil {
-			return nil, fmt.Errorf("row %d: %w", i+1, err)
+			return nil, &RowError{i, err}
 		}
 	}
 	if err := b.Absent(); err != nil {
@@ -71,9 +90,15 @@ func (r *Reader) Objects(rows []json.RawMessage) (*Rows, error) {
 }
 
 // CSV parses the rows of a CSV request. headed reports whether the first line was a header. Without a header, the
-// columns must be in the model's order.
+// columns must be in the model's order. A plain Reader may be renamed, as by [Bind].
 func (r *Reader) CSV(body []byte) (b *Rows, headed bool, err error) {
-	form, err := text.SurveyTable(bytes.NewReader(body), "", 0)
+	var comma rune
+	if k := slices.IndexFunc(r.inputs, variable); k >= 0 {
+		return nil, false, variableError(r.inputs[k])
+	} else if r.plain && r.Width() == 1 { // a text may contain other separators
+		comma = ','
+	}
+	form, err := text.SurveyTable(bytes.NewReader(body), "", comma)
 	if err != nil {
 		return nil, false, fmt.Errorf("the request: %w", err)
 	}
@@ -83,7 +108,7 @@ func (r *Reader) CSV(body []byte) (b *Rows, headed bool, err error) {
 	}
 	b = r.request()
 	lines.Keep(text.AllEmpty)
-	if r.about.Table.Complete {
+	if r.about.Table.Complete || r.plain {
 		lines.Keep(text.InnerEmpty)
 	}
 	var columns []int
@@ -127,24 +152,33 @@ func (r *Reader) CSV(body []byte) (b *Rows, headed bool, err error) {
 			err = b.Fields(columns, fields)
 		}
 		if err != nil {
-			return nil, false, fmt.Errorf("row %d: %w", b.Len(), err)
+			return nil, false, &RowError{b.Len() - 1, err}
 		}
 	}
 }
 
 // header determines a request's columns from its first line, which may be a header or data.
 func (r *Reader) header(fields []string) (columns []int, headed bool, err error) {
+	if r.plain && !slices.ContainsFunc(fields, func(field string) bool { _, _, ok := text.Float(field); return !ok }) {
+		if len(fields) != r.Width() {
+			return nil, false, &RowError{0, fmt.Errorf("has %d numbers, want %d", len(fields), r.Width())}
+		}
+		return inOrder(len(fields)), false, nil
+	}
 	names := make([]string, len(fields))
 	for k, field := range fields {
 		names[k] = text.Clean(field)
 	}
+	value := func(name string) bool { return name != "" && text.Parse(name).Kind != text.Words }
+	if r.input.Type != serving.BYTES && !Named(r, names) && len(features(names, nil)) > 0 && !slices.ContainsFunc(names, value) {
+		if columns, err = Bind(r, names, nil); err != nil {
+			return nil, false, fmt.Errorf("the request's first line %w", err)
+		}
+		return columns, true, nil
+	}
 	columns, err = r.Match(names)
 	if len(fields) == r.Width() && !r.isHeader(columns, names) {
-		columns = make([]int, len(fields))
-		for k := range columns {
-			columns[k] = k
-		}
-		return columns, false, nil
+		return inOrder(len(fields)), false, nil
 	}
 	if err == nil {
 		err = r.lacks(columns)
@@ -155,11 +189,22 @@ func (r *Reader) header(fields []string) (columns []int, headed bool, err error)
 	return columns, true, nil
 }
 
+// inOrder returns the columns 0 to n-1.
+func inOrder(n int) []int {
+	columns := make([]int, n)
+	for k := range columns {
+		columns[k] = k
+	}
+	return columns
+}
+
 // isHeader reports whether the first line of a CSV request, with the fields names, is a header. It is a header if
 // every field names a column, or if some field names a column and cannot be parsed as a value.
 func (r *Reader) isHeader(columns []int, names []string) bool {
 	for k, c := range columns {
-		if _, _, err := r.formats[k].Read(names[k]); c >= 0 && errors.Is(err, text.ErrKind) && !r.Categorical(k) {
+		input, _ := r.locate(k)
+		words := r.Categorical(k) || r.inputs[input].Type == serving.BYTES
+		if _, _, err := r.formats[k].Read(names[k]); c >= 0 && errors.Is(err, text.ErrKind) && !words {
 			return true
 		}
 	}

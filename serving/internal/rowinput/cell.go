@@ -1,4 +1,4 @@
-package tabular
+package rowinput
 
 import (
 	"cmp"
@@ -64,7 +64,7 @@ func (b *Rows) setParsed(column int, field string) error {
 // Literal sets a cell of the last row to a number in machine notation, as in JSON. A period is always a decimal
 // point, regardless of the format of the training files.
 func (b *Rows) Literal(column int, number string) error {
-	if !b.Wants(column) || b.reader.Categorical(column) {
+	if !b.Wants(column) || b.reader.plain || b.reader.Categorical(column) {
 		return b.Text(column, number)
 	}
 	if b.survey {

@@ -1,4 +1,4 @@
-package tabular
+package rowinput
 
 import (
 	"encoding/binary"
@@ -13,7 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// Rows accumulates parsed table rows, cell by cell, as input for a tabular model. For a sparse model, only the
+// Rows accumulates parsed table rows, cell by cell, as input for a model. For a sparse model, only the
 // cells that are set use memory.
 type Rows struct {
 	// Fill holds the replacements for missing numbers: one for all columns, or one per column. It may be nil.
@@ -27,10 +27,15 @@ type Rows struct {
 	reader      *Reader
 	survey      bool
 	rows        int
-	dense       []byte
-	starts      []int // start of each row in sparse
+	data        [][]byte   // elements of each numeric input
+	texts       [][]string // elements of each string input
+	shapes      [][]int    // shape of a row of each input; nil until the first row if its length is variable
+	widths      []int      // number of elements in those shapes
+	starts      []int      // start of each row in sparse
 	sparse      []entry
 	named       map[int]bool // columns that a JSON object had
+	keys        []string     // of the last JSON object
+	columns     []int        // the result of Match for them
 	unseen      []*Unseen
 	unknownKeys []unknownKey
 
@@ -48,7 +53,16 @@ type entry struct {
 }
 
 // Rows returns an empty set of rows.
-func (r *Reader) Rows() *Rows { return &Rows{reader: r} }
+func (r *Reader) Rows() *Rows {
+	n := len(r.inputs)
+	b := &Rows{reader: r, data: make([][]byte, n), texts: make([][]string, n), shapes: make([][]int, n), widths: make([]int, n)}
+	for k, s := range r.inputs {
+		if !variable(s) {
+			b.shapes[k], b.widths[k] = s.Shape[1:], s.Row()
+		}
+	}
+	return b
+}
 
 // Survey returns a Rows for a first pass over a file. It inspects cells without storing them, so that Unseen,
 // Absent and Settle can report on the file.
@@ -67,7 +81,20 @@ func (b *Rows) Next() {
 	case b.reader.about.Table.Sparse:
 		b.starts = append(b.starts, len(b.sparse))
 	default:
-		b.dense = append(b.dense, make([]byte, 4*b.reader.Width())...)
+		for k, s := range b.reader.inputs {
+			if !variable(s) {
+				b.extend(k)
+			}
+		}
+	}
+}
+
+// extend appends a row of zeros to input k.
+func (b *Rows) extend(k int) {
+	if t := b.reader.inputs[k].Type; t == serving.BYTES {
+		b.texts[k] = append(b.texts[k], make([]string, b.widths[k])...)
+	} else {
+		b.data[k] = append(b.data[k], make([]byte, t.Bytes()*b.widths[k])...)
 	}
 }
 
@@ -78,6 +105,9 @@ func (b *Rows) Wants(column int) bool { return column >= 0 }
 func (b *Rows) Text(column int, field string) error {
 	if !b.Wants(column) {
 		return nil
+	}
+	if b.reader.plain {
+		return b.setCell(column, text.Clean(field))
 	}
 	known := b.reader.categories[column]
 	if known == nil {
@@ -111,6 +141,12 @@ func (b *Rows) Number(column int, v float32) error {
 		return nil
 	case math.IsInf(float64(v), 0) && !b.reader.about.Table.Infinite:
 		return fmt.Errorf("column %q: %v is not a finite number", b.reader.Name(column), v)
+	case b.reader.plain:
+		k, at := b.reader.locate(column)
+		if b.fixed(k) && b.setFloat(k, at, float64(v), true) == nil {
+			return nil
+		}
+		return b.setCell(column, formatFloat(float64(v))) // reports the error
 	case v == v && b.reader.Categorical(column):
 		return b.Text(column, strconv.FormatFloat(float64(v), 'f', -1, 32))
 	}
@@ -134,7 +170,7 @@ func (b *Rows) set(column int, v float32) error {
 	case b.reader.about.Table.Sparse:
 		b.sparse = append(b.sparse, entry{column, v})
 	default:
-		binary.LittleEndian.PutUint32(b.dense[len(b.dense)-4*(b.reader.Width()-column):], math.Float32bits(v))
+		binary.LittleEndian.PutUint32(b.data[0][len(b.data[0])-4*(b.widths[0]-column):], math.Float32bits(v))
 	}
 	return nil
 }
@@ -145,12 +181,19 @@ func (r *Reader) Bytes(rows int) int64 { return 4 * int64(rows) * int64(r.Width(
 // Input returns the model's input for rows [from, to). The result shares memory with b or with reuse, which must be
 // nil or the result of an earlier call.
 func (b *Rows) Input(from, to int, reuse []serving.Tensor) []serving.Tensor {
+	if !b.reader.about.Table.Sparse {
+		in := make([]serving.Tensor, len(b.data))
+		for k, s := range b.reader.inputs {
+			row := b.widths[k] * s.Type.Bytes()
+			in[k] = serving.Tensor{Name: s.Name, Type: s.Type, Shape: append([]int{to - from}, b.shapes[k]...), Data: b.data[k][from*row : to*row]}
+			for i := from * b.widths[k]; s.Type == serving.BYTES && i < to*b.widths[k]; i++ {
+				in[k].Data = serving.AppendString(in[k].Data, b.texts[k][i])
+			}
+		}
+		return in
+	}
 	row := 4 * b.reader.Width()
 	t := serving.Tensor{Name: b.reader.input.Name, Type: serving.FP32, Shape: []int{to - from, b.reader.Width()}}
-	if !b.reader.about.Table.Sparse {
-		t.Data = b.dense[from*row : to*row]
-		return []serving.Tensor{t}
-	}
 	if reuse != nil {
 		t.Data = reuse[0].Data[:0]
 	}

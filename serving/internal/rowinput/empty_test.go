@@ -1,4 +1,4 @@
-package tabular
+package rowinput
 
 import (
 	"testing"
@@ -23,7 +23,7 @@ func TestEveryRowOfARequestIsRead(t *testing.T) {
 		{1, "\n1\n\"\"\n", 3},
 	} {
 		about := &bundle.Preprocessing{Columns: []string{"a", "b"}[:c.width], Table: &bundle.Table{}}
-		r := For(about, []serving.Spec{{Name: "input", Type: serving.FP32, Shape: []int{serving.Open, c.width}}})
+		r := ForTable(about, []serving.Spec{{Name: "input", Type: serving.FP32, Shape: []int{serving.Open, c.width}}})
 		rows, _, err := r.CSV([]byte(c.body))
 		if err != nil {
 			t.Errorf("%q: %v", c.body, err)

@@ -1,4 +1,4 @@
-package tabular
+package rowinput
 
 import (
 	"encoding/binary"

@@ -1,4 +1,4 @@
-package tabular
+package rowinput
 
 import (
 	"encoding/binary"
@@ -121,14 +121,14 @@ func (r *Reader) Tensors(in []serving.Tensor) (*Rows, error) {
 // shift removes the first element from t's data and returns it as text. The data must hold at least one complete
 // element.
 func shift(t *serving.Tensor) string {
-	first := serving.Tensor{Type: t.Type, Shape: []int{1}, Data: t.Data}
+	first := serving.Tensor{Type: t.Type}
 	if t.Type == serving.BYTES {
-		first = first.Part(0, 1)
-		t.Data = t.Data[len(first.Data):]
-		return string(first.Data[4:])
+		end := 4 + binary.LittleEndian.Uint32(t.Data)
+		first.Data, t.Data = t.Data[4:end], t.Data[end:]
+		return string(first.Data)
 	}
 	first.Data, t.Data = t.Data[:t.Type.Bytes()], t.Data[t.Type.Bytes():]
-	field, err := appendOne(nil, first)
+	field, err := appendOne(make([]byte, 0, 32), first)
 	if e := (*v2.NotFiniteError)(nil); errors.As(err, &e) {
 		return strconv.FormatFloat(e.Value, 'g', -1, 64)
 	}

@@ -43,8 +43,8 @@ const (
 	keptStrings
 )
 
-// keptTypes reads the input until it knows the type of each kept column.
-func (p *Plan) keptTypes(in cells) ([]keptType, error) {
+// scanKept reads the input until it knows the type of each kept column.
+func (p *Plan) scanKept(in cells) ([]keptType, error) {
 	types := make([]keptType, len(p.Keep))
 	for part := 0; part < p.Parts() && len(types) > 0 && slices.Min(types) < keptStrings; part++ {
 		kept, err := in.keep(part, p.Keep)
@@ -77,9 +77,9 @@ func (w *Worker) keptTensors(part int) ([]serving.Tensor, error) {
 	list := empty(w.plan.kept(), len(kept[0]))
 	for i, column := range kept {
 		for _, value := range column {
-			if w.keptTypes == nil {
+			if w.plan.keptTypes == nil {
 				value = tablefile.Cell(value)
-			} else if w.keptTypes[i] == keptStrings && value[0] != '"' && value != null {
+			} else if w.plan.keptTypes[i] == keptStrings && value[0] != '"' && value != null {
 				value = quote(value)
 			}
 			list[i].Data = serving.AppendString(list[i].Data, value)

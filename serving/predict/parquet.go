@@ -27,7 +27,8 @@ func (parquetOutput) appendRow(out []byte, outputs []serving.Tensor, i int) ([]b
 
 // finish converts the predictions in all of the job's part files to Parquet and writes them to f. The
 // first columns are the kept ones, which the part files hold as JSON values.
-func (o parquetOutput) finish(f *os.File, p *Plan, kept []keptType) error {
+func (o parquetOutput) finish(f *os.File, p *Plan) error {
+	kept := p.keptTypes
 	var columns []parquet.Column
 	names := csvOutput{specs: o}.names()
 	for _, s := range o {

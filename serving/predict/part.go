@@ -63,8 +63,6 @@ type Worker struct {
 	product *tabular.Product // the sparse first stage, if split has removed it from model
 	encode  encoder
 	answers *answers
-
-	keptTypes []keptType // nil for CSV output, which has no types
 }
 
 // NewWorker opens the plan's input and loads its model. The function open must load the model with the same
@@ -85,7 +83,7 @@ func NewWorker(p *Plan, open engine.Opener) (*Worker, error) {
 		return nil, err
 	}
 	if _, text := w.encode.(csvOutput); !text {
-		w.keptTypes, err = p.keptTypes(w.cells)
+		p.keptTypes, err = p.scanKept(w.cells)
 	}
 	return w, cmp.Or(err, w.split(open))
 }
@@ -208,7 +206,7 @@ func (w *Worker) Finish() error {
 func (w *Worker) joinParts(f *os.File) error {
 	p := w.plan
 	if o, ok := w.encode.(parquetOutput); ok {
-		return o.finish(f, p, w.keptTypes)
+		return o.finish(f, p)
 	}
 	if _, err := f.Write(w.encode.head(p.Rows)); err != nil {
 		return err

@@ -98,7 +98,8 @@ type Plan struct {
 	// assumed instead, in the order in which they appear in the file.
 	Guessed []string `json:"-"`
 
-	encoding string // text encoding given by the user
+	encoding  string     // text encoding given by the user
+	keptTypes []keptType // set by NewWorker, except for CSV output, which has no types
 }
 
 // A Request specifies a batch prediction job: a bundle's model, an input file and an output file.

@@ -15,7 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/formats/nearest"
 	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/serving"
-	"github.com/gorun-ml/gorun/serving/internal/answer"
+	answers "github.com/gorun-ml/gorun/serving/internal/answer"
 	"github.com/gorun-ml/gorun/serving/internal/perrow"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/op"
@@ -60,7 +60,7 @@ func Load(m *onnx.Model) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer.Annotate(l.onnx, l.outputs)
+	answers.Annotate(l.onnx, l.outputs)
 	return &Engine{model: l}, nil
 }
 

@@ -2,8 +2,8 @@ package canary
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
+	"math"
 	"strings"
 
 	"github.com/gorun-ml/gorun/serving"
@@ -131,16 +131,11 @@ func near(x, y []float64, distance float64) bool {
 	return apart <= distance*distance*max(xx, yy)
 }
 
-// exponents maps each floating-point type to the mask of the exponent bits within an element's last two bytes. In
-// NaN and infinity, all of these bits are set.
-var exponents = map[serving.Type]uint16{serving.FP16: 0x7c00, serving.BF16: 0x7f80, serving.FP32: 0x7f80, serving.FP64: 0x7ff0}
-
 // finite reports whether all values in out are finite, and so can be encoded as JSON.
 func finite(out []serving.Tensor) bool {
 	for _, t := range out {
-		mask, size := exponents[t.Type], t.Type.Bytes()
-		for at := size - 2; mask != 0 && at+2 <= len(t.Data); at += size {
-			if binary.LittleEndian.Uint16(t.Data[at:])&mask == mask {
+		for i := 0; numeric.IsFloat(t.Type) && i*t.Type.Bytes() < len(t.Data); i++ {
+			if x := numeric.At(t.Type, t.Data, i); math.IsNaN(x) || math.IsInf(x, 0) {
 				return false
 			}
 		}

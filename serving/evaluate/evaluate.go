@@ -65,7 +65,15 @@ func (s *Set) Score(ctx context.Context, dir string, version int) (Scores, error
 		return Scores{}, errors.New("it was trained without a target, so its predictions cannot be scored: only classifiers and regressions can be tested")
 	}
 	prepared = cmp.Or(prepared, &bundle.Preprocessing{})
-	return score(ctx, &testset.Set{Test: s.Test, Columns: s.Columns, Labels: s.Labels, LabelColumn: s.LabelColumn, Prepared: prepared}, run)
+	set := &testset.Set{Test: s.Test, Columns: s.Columns, Labels: s.Labels, LabelColumn: s.LabelColumn, Prepared: prepared, Probabilities: true}
+	p, err := set.Predict(ctx, run)
+	if err != nil {
+		return Scores{}, err
+	}
+	if p.Decoder == nil {
+		return scoreRegression(set, p)
+	}
+	return scoreClassifier(set, p)
 }
 
 // Split returns the groups of test rows to report metrics for: first all rows, then one group per distinct value of

@@ -1,9 +1,14 @@
 package evaluate
 
 import (
+	"errors"
+	"fmt"
 	"math"
 
+	"github.com/gorun-ml/gorun/internal/formats/tablefile"
 	"github.com/gorun-ml/gorun/internal/ml/metric"
+	"github.com/gorun-ml/gorun/serving/internal/testset"
+	"github.com/gorun-ml/gorun/serving/predict"
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
@@ -32,6 +37,50 @@ type Scores struct {
 
 	probabilities []float32 // (rows, classes); nil if the model has none
 	classes       []int     // the true class of each row; -1 if the model doesn't have it
+}
+
+func scoreClassifier(set *testset.Set, p *testset.Predictions) (Scores, error) {
+	want, err := set.Classes(p)
+	if err != nil {
+		return Scores{}, err
+	}
+	s := Scores{Metric: Accuracy, Rows: make([]float64, len(want)), Unseen: p.Unseen, Notes: p.Notes}
+	for row, class := range want {
+		s.classes = append(s.classes, class.Index)
+		if class.Is(p.Classes[row]) {
+			s.Rows[row] = 1
+		}
+	}
+	if len(p.Probabilities) == len(want)*len(p.Decoder.Classes) {
+		s.probabilities = p.Probabilities
+	}
+	for i, x := range s.probabilities {
+		if x != x { // a missing prediction counts as wrong
+			s.probabilities[i] = 0
+		}
+	}
+	return s, nil
+}
+
+func scoreRegression(set *testset.Set, p *testset.Predictions) (Scores, error) {
+	want, path, column, err := set.Targets(len(p.Numbers))
+	if err != nil {
+		return Scores{}, err
+	}
+	s := Scores{Metric: RMSE, Unseen: p.Unseen, Notes: p.Notes}
+	if t := set.Prepared.Table; t == nil || t.Spellings[t.Target].Unit != tablefile.Seconds {
+		s.StoredLabels = predict.DurationColumn(path, column) != ""
+	}
+	for row, got := range p.Numbers {
+		if len(got) != 1 {
+			return Scores{}, errors.New("it predicts several numbers per row: only a class, class scores, or one number per row can be tested")
+		}
+		if math.IsNaN(got[0]) || math.IsInf(got[0], 0) {
+			return Scores{}, fmt.Errorf("it predicts %v for row %d of %s", got[0], row+1, set.Test)
+		}
+		s.Rows = append(s.Rows, (got[0]-want[row])*(got[0]-want[row]))
+	}
+	return s, nil
 }
 
 // Of returns the model's main metric, accuracy or RMSE, over the test rows in group g.

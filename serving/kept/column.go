@@ -11,9 +11,9 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/gorun-ml/gorun/internal/text"
-	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 )
 
 // field is the name and type of a column in a Parquet file.
@@ -195,26 +195,17 @@ func cellsOf(tensors []serving.Tensor) []cells {
 
 // at returns element i as a value of the type given by nodeOf.
 func (c cells) at(i int) parquet.Value {
-	size := c.of.Bytes()
-	var word [8]byte
-	copy(word[:], c.data[i*size:(i+1)*size])
-	bits := binary.LittleEndian.Uint64(word[:])
 	switch c.of {
 	case serving.BYTES:
 		return parquet.ValueOf(c.texts[i])
-	case serving.FP32:
-		return parquet.FloatValue(math.Float32frombits(uint32(bits)))
-	case serving.BF16:
-		return parquet.FloatValue(math.Float32frombits(uint32(bits) << 16))
-	case serving.FP16:
-		return parquet.FloatValue(kernels.F16(bits).Float32())
+	case serving.FP32, serving.FP16, serving.BF16:
+		return parquet.FloatValue(float32(numeric.At(c.of, c.data, i)))
 	case serving.FP64:
-		return parquet.DoubleValue(math.Float64frombits(bits))
+		return parquet.DoubleValue(numeric.At(c.of, c.data, i))
 	case serving.BOOL:
-		return parquet.BooleanValue(bits != 0)
-	case serving.INT8, serving.INT16, serving.INT32:
-		above := 64 - 8*size
-		return parquet.Int64Value(int64(bits) << above >> above)
+		return parquet.BooleanValue(c.data[i] != 0)
+	case serving.INT64, serving.UINT64: // a float64 has too few digits
+		return parquet.Int64Value(int64(binary.LittleEndian.Uint64(c.data[8*i:])))
 	}
-	return parquet.Int64Value(int64(bits))
+	return parquet.Int64Value(int64(numeric.At(c.of, c.data, i)))
 }

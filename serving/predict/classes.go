@@ -1,39 +1,27 @@
 package predict
 
 import (
-	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
-	"slices"
+	"strings"
 
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
-	"github.com/gorun-ml/gorun/serving/internal/rowinput"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
 // Classes reads each row's class index from the named column of a file, or from its only column.
-func Classes(path string, columns []string) ([]int, error) {
-	batches, err := Rows(path, columns, []serving.Spec{{Name: "label", Type: serving.FP32, Shape: []int{serving.Open}}})
-	if e := (*rowinput.WidthError)(nil); errors.As(err, &e) {
-		return nil, fmt.Errorf("%s has %d columns: select the class column with --label-column", path, e.Columns)
-	}
-	if err != nil {
-		return nil, err
-	}
-	var classes []int
-	for _, b := range batches {
-		for at := 0; at < len(b[0].Data); at += 4 {
-			v := math.Float32frombits(binary.LittleEndian.Uint32(b[0].Data[at:]))
-			if v < 0 || v != float32(int(v)) {
-				return nil, fmt.Errorf("%s, row %d: %v is not a class index: want 0, 1, 2 …", path, len(classes)+1, v)
-			}
-			classes = append(classes, int(v))
+func Classes(path string, columns []string) (classes []int, err error) {
+	numbers, err := Numbers(path, strings.Join(columns, ","))
+	for row, x := range numbers {
+		if x < 0 || x != math.Trunc(x) {
+			return nil, fmt.Errorf("%s, row %d: %v is not a class index: want 0, 1, 2 …", path, row+1, float32(x))
 		}
+		classes = append(classes, int(x))
 	}
-	return classes, nil
+	return classes, err
 }
 
 // Labels reads each row's class from a column of a table and returns it as spelled in labels, or "" if it matches
@@ -44,9 +32,9 @@ func Labels(path, column string, labels []string) (found []string, err error) {
 	input := []serving.Spec{{Name: column, Type: serving.FP32, Shape: []int{serving.Open, 1}}}
 	missing := 0
 	unseen, err := CellsAndUnseen(path, nil, about, input, func(_ *tabular.Reader, rows *tabular.Rows) error {
-		for cell := range slices.Chunk(rows.Input(0, rows.Len(), nil)[0].Data, 4) {
+		for _, class := range numeric.All(serving.FP32, rows.Input(0, rows.Len(), nil)[0].Data) {
 			label := ""
-			if class := math.Float32frombits(binary.LittleEndian.Uint32(cell)); class == class {
+			if !math.IsNaN(class) {
 				label = labels[int(class)]
 			} else {
 				missing++

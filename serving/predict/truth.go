@@ -3,13 +3,12 @@ package predict
 import (
 	"errors"
 	"fmt"
-	"math"
-	"strconv"
 
 	"github.com/gorun-ml/gorun/internal/formats/tablefile"
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/internal/answer"
 	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/internal/rowinput"
 	"github.com/gorun-ml/gorun/serving/tabular"
@@ -94,34 +93,18 @@ func Column(path, column string) (found []string, err error) {
 	return found, nil
 }
 
-// onlyColumn reads a single-column file as strings. Numbers from an array or a Parquet file are formatted.
+// onlyColumn reads a single-column file as strings. Numbers are formatted.
 func onlyColumn(path string) (found []string, err error) {
-	if format := formatOf(path); format == tablefile.NPY || format == tablefile.Parquet {
-		batches, err := Rows(path, nil, []serving.Spec{{Name: "label", Type: serving.FP64, Shape: []int{serving.Open, 1}}})
-		if e := (*rowinput.WidthError)(nil); errors.As(err, &e) {
-			return nil, fmt.Errorf("%s has %d columns: want one", path, e.Columns)
-		}
-		for _, b := range batches {
-			for _, x := range numeric.All(b[0].Type, b[0].Data) {
-				bits := 32
-				if x == math.Trunc(x) { // large integers keep all their digits
-					bits = 64
-				}
-				found = append(found, strconv.FormatFloat(x, 'f', -1, bits))
-			}
-		}
-		return found, err
+	spec := serving.Spec{Name: "group", Type: serving.BYTES, Shape: []int{serving.Open}}
+	if formatOf(path) == tablefile.NPY {
+		spec.Type = serving.FP64
 	}
-	batches, err := Rows(path, nil, []serving.Spec{{Name: "group", Type: serving.BYTES, Shape: []int{serving.Open}}})
+	batches, err := Rows(path, nil, []serving.Spec{spec})
 	if e := (*rowinput.WidthError)(nil); errors.As(err, &e) {
 		return nil, fmt.Errorf("%s has %d columns: want one", path, e.Columns)
 	}
 	for _, b := range batches {
-		cells, err := serving.Strings(b[0].Data)
-		if err != nil {
-			return nil, err
-		}
-		found = append(found, cells...)
+		found = append(found, answer.Texts(b[0])...)
 	}
 	return found, err
 }

@@ -3,6 +3,7 @@ package quantize
 import (
 	"cmp"
 	"compress/gzip"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -49,36 +50,39 @@ func (t *Trial) Measure(variants ...Variant) ([]Measured, error) {
 // MeasureBundles is like Measure but also takes each variant's preprocessing, with which it reads the rows and names
 // the classes.
 func (t *Trial) MeasureBundles(variants []Variant, prepared []*bundle.Preprocessing) ([]Measured, error) {
+	all, _, err := t.compare(variants, prepared)
+	return all, err
+}
+
+// compare measures the variants. It also returns the first one's predictions.
+func (t *Trial) compare(variants []Variant, prepared []*bundle.Preprocessing) (all []Measured, first *result, err error) {
 	if len(t.LabelColumns) > 1 {
-		return nil, errors.New("--label-column names several columns: want one")
+		return nil, nil, errors.New("--label-column names several columns: want one")
 	}
-	all, first := make([]Measured, len(variants)), &predictions{set: t.set(prepared[0])}
+	all = make([]Measured, len(variants))
 	for i, v := range variants {
-		a := first
-		if i > 0 {
-			a = &predictions{set: t.set(prepared[i])}
-		}
-		var err error
-		if all[i], err = t.measure(v, a, first); err != nil && i > 0 {
-			return nil, fmt.Errorf("%s can't be compared with %s: %w", v.Kind, variants[0].Kind, err)
+		r := &result{set: t.set(prepared[i])}
+		first = cmp.Or(first, r)
+		if all[i], err = t.measure(v, r, first); err != nil && i > 0 {
+			return nil, nil, fmt.Errorf("%s can't be compared with %s: %w", v.Kind, variants[0].Kind, err)
 		} else if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		all[i].Share = float64(all[i].Bytes) / float64(all[0].Bytes)
 	}
-	return all, nil
+	return all, first, nil
 }
 
 // set returns the trial's test set for a model with the preprocessing p, which may be nil.
 func (t *Trial) set(p *bundle.Preprocessing) *testset.Set {
 	return &testset.Set{
 		Test: t.Test, Columns: t.Columns, Labels: t.Labels, LabelColumn: cmp.Or(t.LabelColumns...),
-		Prepared: cmp.Or(p, &bundle.Preprocessing{}),
+		Prepared: cmp.Or(p, &bundle.Preprocessing{}), Classify: t.Labels != "" || len(t.LabelColumns) > 0,
 	}
 }
 
-// measure runs one variant on the test rows and collects its predictions in a. first holds the first variant's.
-func (t *Trial) measure(v Variant, a, first *predictions) (Measured, error) {
+// measure runs one variant on the test rows and stores its predictions in r. first holds the first variant's.
+func (t *Trial) measure(v Variant, r, first *result) (Measured, error) {
 	file, err := v.Model.Marshal()
 	if err != nil {
 		return Measured{}, err
@@ -87,29 +91,18 @@ func (t *Trial) measure(v Variant, a, first *predictions) (Measured, error) {
 	if err != nil {
 		return Measured{}, err
 	}
-	var one, many []serving.Tensor
-	err = a.set.Batches(run, func(in []serving.Tensor) error {
-		if one == nil {
-			one, many = repeatRows(in, 1), repeatRows(in, 32)
-		}
-		out, err := run.Run(in)
-		if err != nil {
-			return err
-		}
-		return a.add(run, out)
-	})
-	if err == nil && one == nil {
-		err = errors.New("no rows to test with")
+	if r.Predictions, err = r.set.Predict(context.Background(), run); err != nil {
+		return Measured{}, err
+	}
+	if r.FirstBatch == nil {
+		return Measured{}, errors.New("no rows to test with")
 	}
 	x := Measured{Kind: v.Kind, Bytes: len(file), Packed: packed(file)}
-	if err == nil {
-		x.Accuracy, err = a.accuracy(first)
+	if x.Accuracy, err = r.accuracy(first); err != nil {
+		return x, err
 	}
-	if err == nil {
-		x.One, err = timeOf(run, one)
-	}
-	if err == nil {
-		x.Many, err = timeOf(run, many)
+	if x.One, err = timeOf(run, r.FirstBatch, 1); err == nil {
+		x.Many, err = timeOf(run, r.FirstBatch, 32)
 	}
 	return x, err
 }
@@ -138,8 +131,9 @@ const (
 	timingBudget = 300 * time.Millisecond
 )
 
-// repeatRows returns a copy of the first rows of batch, repeating them if there are too few.
-func repeatRows(batch []serving.Tensor, rows int) []serving.Tensor {
+// timeOf returns the latency for the given number of rows, in microseconds. It uses the first rows of batch,
+// repeating them if there are too few.
+func timeOf(run serving.Model, batch []serving.Tensor, rows int) (float64, error) {
 	in := make([]serving.Tensor, len(batch))
 	for k, t := range batch {
 		in[k] = serving.Tensor{Name: t.Name, Type: t.Type, Shape: append([]int{rows}, t.Shape[1:]...)}
@@ -147,11 +141,6 @@ func repeatRows(batch []serving.Tensor, rows int) []serving.Tensor {
 			in[k].Data = append(in[k].Data, t.Part(i%t.Rows(), i%t.Rows()+1).Data...)
 		}
 	}
-	return in
-}
-
-// timeOf returns the latency for a batch, in microseconds.
-func timeOf(run serving.Model, in []serving.Tensor) (float64, error) {
 	var took []time.Duration
 	for began := time.Now(); len(took) < 2 || len(took) < timedRuns && time.Since(began) < timingBudget; {
 		start := time.Now()

@@ -9,7 +9,6 @@ import (
 	"github.com/gorun-ml/gorun/serving/baseline"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
-	"github.com/gorun-ml/gorun/serving/internal/testset"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
@@ -47,7 +46,7 @@ func (r *Request) Make(tell func([]Measured) error) error {
 	if err != nil {
 		return err
 	}
-	measured, err := r.MeasureBundles([]Variant{{"float32", m}, {string(r.Kind), small}}, []*bundle.Preprocessing{prepared, prepared})
+	measured, first, err := r.compare([]Variant{{"float32", m}, {string(r.Kind), small}}, []*bundle.Preprocessing{prepared, prepared})
 	if err != nil {
 		return err
 	}
@@ -64,11 +63,7 @@ func (r *Request) Make(tell func([]Measured) error) error {
 	if err != nil {
 		return err
 	}
-	test, err := batches(r.set(prepared), run)
-	if err != nil {
-		return err
-	}
-	like, err := baseline.Measure(run, test[:1])
+	like, err := baseline.Measure(run, [][]serving.Tensor{first.FirstBatch})
 	if err != nil {
 		return err
 	}
@@ -86,16 +81,7 @@ func (r *Request) samples(m *onnx.Model, p *bundle.Preprocessing) ([][]serving.T
 	}
 	set := r.set(p)
 	set.Test = cmp.Or(r.Calibrate, r.Test)
-	return batches(set, run)
-}
-
-// batches returns all rows of a set as inputs for m, which must not be a tabular model.
-func batches(set *testset.Set, m serving.Engine) (all [][]serving.Tensor, err error) {
-	err = set.Batches(m, func(in []serving.Tensor) error {
-		all = append(all, in)
-		return nil
-	})
-	return all, err
+	return set.Batches(run)
 }
 
 // write adds the quantized model m to the output bundle, with the original model's metrics, provenance and

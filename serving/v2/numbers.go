@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 )
 
 // maxDepth is the maximum nesting depth of the JSON arrays that hold a tensor's data.
@@ -164,7 +165,7 @@ func AppendNumber(out []byte, s string, t serving.Type) ([]byte, error) {
 		}
 		half := kernels.Vector{Type: halves[t], Bytes: make([]byte, 2)}
 		kernels.Convert(half, kernels.Of([]float32{float32(v)}))
-		if stored, _ := fraction(t, half.Bytes); math.IsInf(stored, 0) && !math.IsInf(v, 0) {
+		if math.IsInf(numeric.At(t, half.Bytes, 0), 0) && !math.IsInf(v, 0) {
 			return nil, notA(s, t)
 		}
 		return append(out, half.Bytes...), nil
@@ -270,11 +271,11 @@ func AppendNumbers(out []byte, t serving.Tensor) ([]byte, error) {
 		e := t.Data[i : i+size]
 		switch t.Type {
 		case serving.FP32, serving.FP64, serving.FP16, serving.BF16:
-			v, bits := fraction(t.Type, e)
+			v := numeric.At(t.Type, e, 0)
 			if math.IsNaN(v) || math.IsInf(v, 0) {
 				return nil, &NotFiniteError{t.Name, v, i / size}
 			}
-			out = strconv.AppendFloat(out, v, 'g', -1, bits)
+			out = strconv.AppendFloat(out, v, 'g', -1, max(8*size, 32))
 		case serving.BOOL:
 			out = strconv.AppendBool(out, e[0] != 0)
 		case serving.UINT8, serving.UINT16, serving.UINT32, serving.UINT64:
@@ -285,19 +286,6 @@ func AppendNumbers(out []byte, t serving.Tensor) ([]byte, error) {
 		}
 	}
 	return append(out, ']'), nil
-}
-
-// fraction decodes a floating-point element. It also returns the bit size to use for formatting.
-func fraction(t serving.Type, e []byte) (v float64, bits int) {
-	switch t {
-	case serving.FP64:
-		return math.Float64frombits(binary.LittleEndian.Uint64(e)), 64
-	case serving.FP32:
-		return float64(math.Float32frombits(binary.LittleEndian.Uint32(e))), 32
-	}
-	var one [1]float32
-	kernels.Convert(kernels.Of(one[:]), kernels.Vector{Type: halves[t], Bytes: e})
-	return float64(one[0]), 32
 }
 
 // whole decodes a little-endian unsigned integer.

@@ -39,16 +39,14 @@ func (c Class) Is(other Class) bool { return c == other && c != None }
 // For returns the Decoder for a model's outputs, or nil if the model is not a classifier. labels holds the class names
 // from the bundle, if any. A single score per row is a classifier's only if there are two labels.
 func For(labels []string, outputs []serving.Spec) *Decoder {
-	d := &Decoder{Classes: labels, Label: -1}
-	for i, s := range outputs {
-		name := strings.ToLower(s.Name)
-		named := strings.Contains(name, "label") || strings.Contains(name, "class") || slices.Equal(s.Columns, []string{label})
-		if d.Label < 0 && mayBeLabel(s) && (named || len(outputs) == 1 || i == 0 && s.Type == serving.BYTES) {
-			d.Label = i
-		}
-	}
+	d := &Decoder{Classes: labels}
 	d.Scores = slices.IndexFunc(outputs, func(s serving.Spec) bool {
 		return numeric.IsFloat(s.Type) && Width(s.Shape) > 1 && (len(labels) == 0 || Width(s.Shape) == len(labels))
+	})
+	d.Label = slices.IndexFunc(outputs, func(s serving.Spec) bool {
+		name := strings.ToLower(s.Name)
+		first := s.Name == outputs[0].Name && (d.Scores < 0 || s.Type == serving.BYTES) // next to scores, an integer may be a length
+		return mayBeLabel(s) && (first || strings.Contains(name, "label") || strings.Contains(name, "class") || slices.Contains(s.Columns, label))
 	})
 	if d.Scores >= 0 {
 		d.values = outputs[d.Scores].Columns
@@ -132,15 +130,13 @@ func (d *Decoder) Decode(outputs []serving.Tensor) (classes []Class, probabiliti
 			probabilities = nil
 		}
 	}
-	if d.Label < 0 {
-		return classes, probabilities, nil
+	if d.Label >= 0 {
+		classes = classes[:0]
+		for _, value := range Texts(outputs[d.Label]) {
+			classes = append(classes, d.ClassOf(value))
+		}
 	}
-	values, err := texts(outputs[d.Label])
-	classes = classes[:0]
-	for _, value := range values {
-		classes = append(classes, d.ClassOf(value))
-	}
-	return classes, probabilities, err
+	return classes, probabilities, nil
 }
 
 // ClassOf returns the class for which the model outputs the given label or, if it outputs only scores, the class with
@@ -202,17 +198,21 @@ func softmax(row []float64, top float64) {
 	}
 }
 
-// texts returns the elements of a string, integer or boolean tensor as strings.
-func texts(t serving.Tensor) (list []string, err error) {
+// Texts returns the elements of a valid tensor as strings. Integers keep all their digits.
+func Texts(t serving.Tensor) (list []string) {
 	if t.Type == serving.BYTES {
-		return serving.Strings(t.Data)
+		list, _ = serving.Strings(t.Data)
+		return list
 	}
-	for data := range slices.Chunk(t.Data, t.Type.Bytes()) {
-		n := int64(numeric.At(t.Type, data, 0))
-		if t.Type == serving.INT64 { // a float64 has too few digits
-			n = int64(binary.LittleEndian.Uint64(data))
+	for i, x := range numeric.All(t.Type, t.Data) {
+		switch {
+		case t.Type == serving.INT64:
+			list = append(list, strconv.FormatInt(int64(binary.LittleEndian.Uint64(t.Data[8*i:])), 10))
+		case x == math.Trunc(x):
+			list = append(list, strconv.FormatFloat(x, 'f', 0, 64))
+		default:
+			list = append(list, strconv.FormatFloat(x, 'f', -1, 32))
 		}
-		list = append(list, strconv.FormatInt(n, 10))
 	}
-	return list, nil
+	return list
 }

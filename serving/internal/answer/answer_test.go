@@ -26,6 +26,7 @@ func TestDecodeEdgeCases(t *testing.T) {
 		"bfloat16 rounding":  {[]serving.Tensor{tensor[uint16]("y", serving.BF16, 2, 0x3e80, 0x3f41)}, "[{1 1}] [0.25 0.754]"},
 		"label next to NaN":  {[]serving.Tensor{tensor[int32]("label", serving.INT32, 1, 0, 1), tensor("p", serving.FP64, 2, nan, nan, 0, 1)}, "[{0 0} {1 1}] [NaN NaN 0 1]"},
 		"label of 63 bits":   {[]serving.Tensor{tensor[int64]("y", serving.INT64, 1, 1<<62+1)}, "[{4611686018427387905 -1}] []"},
+		"thresholded score":  {[]serving.Tensor{tensor("y", serving.BOOL, 1, true), tensor("p", serving.FP64, 1, 0.4)}, "[{1 -1}] []"},
 		"label and distance": {[]serving.Tensor{tensor[int64]("label", serving.INT64, 1, 0), tensor("d", serving.FP64, 2, 1.0, 7)}, "[{0 0}] []"},
 	} {
 		var specs []serving.Spec

@@ -83,7 +83,7 @@ func Values(m *onnx.Model) (values []string) {
 		if (n.Op == "Gather" || n.Op == "ai.onnx.ml.ArrayFeatureExtractor") && len(n.In) == 2 {
 			t := constant(m, n.In[0])
 			if t != nil && types[t.Type] != "" && slices.ContainsFunc(m.Until(onnx.Value{Name: n.In[1]}).Nodes, choosesClass) {
-				values, _ = texts(serving.Tensor{Type: types[t.Type], Data: t.Data}) // an engine rejects truncated strings
+				values = Texts(serving.Tensor{Type: types[t.Type], Data: t.Data})
 			}
 		}
 		if len(values) > 0 {

@@ -30,15 +30,15 @@ func (s *Set) Targets(rows int) (want []float64, path, column string, err error)
 	return want, path, column, err
 }
 
-// Classes returns the true class of each row, given the classes that d decoded for them.
-func (s *Set) Classes(d *answer.Decoder, predicted []answer.Class) ([]answer.Class, error) {
-	classes := slices.Clone(d.Classes)
-	for _, c := range predicted {
+// Classes returns the true class of each row, for the classifier that made the predictions p.
+func (s *Set) Classes(p *Predictions) ([]answer.Class, error) {
+	d, classes := p.Decoder, slices.Clone(p.Decoder.Classes)
+	for _, c := range p.Classes {
 		if c.Index < 0 && c != answer.None && !slices.Contains(classes, c.Name) {
 			classes = append(classes, c.Name)
 		}
 	}
-	return readLabels(s, len(predicted), func(path, column string) ([]answer.Class, error) {
+	return readLabels(s, len(p.Classes), func(path, column string) ([]answer.Class, error) {
 		numbers, notNumbers := s.numbers(path, column)
 		inexact := func(x float64) bool { return math.Abs(x) >= 1<<24 } // numbers are read as float32
 		numbered := notNumbers == nil && (s.Prepared.Table == nil || d.Label < 0) && !slices.ContainsFunc(numbers, inexact)

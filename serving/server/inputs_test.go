@@ -236,6 +236,7 @@ func TestEveryFormatAndRouteReportsWhatDoesNotFit(t *testing.T) {
 	}{
 		{inputOf("x", serving.FP32, 3, 2), nil, [][]float32{{1, 2, 3}, {4, 5, 6}}, false, []string{"shape [2 3], the model takes [3 2]"}},
 		{inputOf("x", serving.FP32, serving.Open, 2), nil, [][]float32{{1, 2, 3}, {4, 5, 6}}, false, []string{"shape [2 3], the model takes [-1 2]"}},
+		{inputOf("x", serving.FP32, 6), nil, [][]float32{{1, 2, 3}, {4, 5, 6}}, false, []string{"x is flat, so rows of shape [2 3] are read"}},
 		{inputOf("x", serving.FP32, 2, 2), nil, [][]float32{{1, 2, 3}, {4}}, false, []string{"ragged", "in.npy: has 16 bytes"}},
 		{inputOf("x", serving.FP32, 2), nil, []float32{1, 2, 3}, true, []string{"is longer than the model's", "has 3 numbers, want 2"}},
 		{inputOf("x", serving.FP32, 2), vector, []float32{1, 2, 3}, true, []string{"is longer than the model's", "has 3 numbers, want 2", "has 3 values"}},

@@ -148,6 +148,9 @@ func (t table) warnings() (list []string) {
 		if names := rowinput.Assumed(t.reader); names != nil {
 			list = append(list, fmt.Sprintf("the model has no column names, so it takes the request's columns in this order: %.40q", names[:min(len(names), 20)]))
 		}
+		if t.rows != nil && rowinput.Flattened(t.rows) != "" {
+			list = append(list, rowinput.Flattened(t.rows))
+		}
 		return list
 	}
 	if changed := t.version.About().Changed; changed != "" && (t.rows == nil || t.rows.Unnamed()) {

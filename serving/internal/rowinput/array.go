@@ -25,14 +25,15 @@ func withoutOnes(shape []int) []int {
 }
 
 // Fit compares the shape of one row with an input's, axis by axis, and returns the shape of the row in the input
-// tensor. Axes of size 1 may be absent, and a row of a fixed size may be flat.
+// tensor. Axes of size 1 may be absent, and a row of a fixed size may be flat. So may the input, which then has no
+// axes to compare (see Flattened).
 func Fit(s serving.Spec, given []int) ([]int, error) {
 	want := s.Shape[1:]
 	if !variable(s) {
 		switch axes, n := withoutOnes(given), (serving.Spec{Shape: append([]int{1}, given...)}).Row(); {
 		case len(axes) <= 1 && n != s.Row():
 			return nil, fmt.Errorf("%s has %d numbers, want %d", s.Name, n, s.Row())
-		case len(axes) <= 1 || slices.Equal(axes, withoutOnes(want)):
+		case len(axes) <= 1 || len(withoutOnes(want)) == 1 && n == s.Row() || slices.Equal(axes, withoutOnes(want)):
 			return want, nil
 		}
 	} else if all := len(given) == len(want); all || len(given) == len(withoutOnes(want)) {
@@ -60,6 +61,9 @@ func SetArray(b *Rows, k int, t serving.Tensor, nulls bool) error {
 	shape, err := Fit(spec, t.Shape)
 	if err != nil {
 		return err
+	}
+	if len(t.Shape) > 1 && b.flattened == "" && len(withoutOnes(t.Shape)) > len(withoutOnes(shape)) {
+		b.flattened = fmt.Sprintf("input %s is flat, so rows of shape %v are read with the last axis varying fastest", spec.Name, t.Shape)
 	}
 	if variable(spec) {
 		if b.shapes[k] != nil && !slices.Equal(shape, b.shapes[k]) {
@@ -98,6 +102,9 @@ func SetArray(b *Rows, k int, t serving.Tensor, nulls bool) error {
 	}
 	return nil
 }
+
+// Flattened returns a warning if a row with several axes was given to a flat input, and "" otherwise.
+func Flattened(b *Rows) string { return b.flattened }
 
 // exactFloat returns the first element of t, if it is a number that a float64 holds exactly.
 func exactFloat(t serving.Tensor) (v float64, ok bool) {

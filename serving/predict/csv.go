@@ -64,7 +64,7 @@ func (p *Plan) scanCSV() error {
 		if fields == nil {
 			break
 		}
-		if p.Rows%PartRows == 0 {
+		if p.Rows%p.partRows() == 0 {
 			p.addPartStart(rows.Place())
 		}
 		if !p.Table.Commas() {

@@ -39,7 +39,7 @@ func (cs *cursors) read(name, path string, lo, hi int, do func(*parquet.Cursor) 
 	for c.row < hi && err == nil {
 		rows := hi - lo
 		if c.row < lo {
-			rows = min(lo-c.row, PartRows)
+			rows = min(lo-c.row, max(rows, 32))
 		}
 		var n int
 		if n, err = c.Read(rows); err == nil && n < rows {

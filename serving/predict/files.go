@@ -98,7 +98,7 @@ func (p *Plan) scanMany(files []tablefile.File, count func(*Plan) error) error {
 func (p *Plan) number() {
 	part, row := 0, 0
 	for _, f := range p.Files {
-		f.firstPart, f.firstRow = part, row
+		f.firstPart, f.firstRow, f.smallParts = part, row, p.smallParts
 		part, row = part+f.Parts(), row+f.Rows
 	}
 }

@@ -25,7 +25,7 @@ func (p *Plan) scanLines(check func(line []byte) error) error {
 		if err := check(line); err != nil {
 			return err
 		}
-		if p.Rows%PartRows == 0 {
+		if p.Rows%p.partRows() == 0 {
 			p.addPartStart(lines.Place())
 		}
 		p.Rows++

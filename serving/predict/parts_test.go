@@ -274,3 +274,36 @@ func TestAnOutputThatAppears(t *testing.T) {
 		t.Errorf("the answers are lost: %v", err)
 	}
 }
+
+func TestLargeRowsMakeSmallParts(t *testing.T) {
+	const width, count = 1 << 20, 5 // 8 MiB in and out per row
+	var numbers []byte
+	for i := range count {
+		numbers = append(append(numbers, floats(float32(i))...), make([]byte, 4*(width-1))...)
+	}
+	header := fmt.Sprintf("{'descr': '<f4', 'fortran_order': False, 'shape': (%d, %d), }", count, width)
+	input := file(t, "in.npy", fmt.Sprintf("\x93NUMPY\x01\x00\x76\x00%-117s\n%s", header, numbers))
+	output := filepath.Join(t.TempDir(), "out.npy")
+	_, _, claim := begin(t, double(t, width), input, output)
+	defer claim.Close()
+	p, err := predict.Read(output) // as a rank does
+	if err != nil || p.Parts() != 2 {
+		t.Fatalf("%d parts, want 2: %v", p.Parts(), err)
+	}
+	w, err := predict.NewWorker(p, engine.Open)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(w.Part(0), w.Part(1), w.Finish()); err != nil {
+		t.Fatal(err)
+	}
+	got, err := os.ReadFile(output)
+	if err != nil || len(got) < len(numbers) {
+		t.Fatalf("%d bytes: %v", len(got), err)
+	}
+	for i := range count {
+		if first := got[len(got)-4*width*(count-i):][:4]; string(first) != string(floats(float32(2*i))) {
+			t.Errorf("row %d begins with % x, want %d", i, first, 2*i)
+		}
+	}
+}

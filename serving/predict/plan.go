@@ -22,16 +22,53 @@ import (
 	"github.com/gorun-ml/gorun/internal/formats/tablefile"
 	"github.com/gorun-ml/gorun/internal/storage/location"
 	"github.com/gorun-ml/gorun/internal/text"
+	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
+	"github.com/gorun-ml/gorun/serving/internal/rowinput"
 	"github.com/gorun-ml/gorun/serving/signature"
 	"github.com/gorun-ml/gorun/serving/tabular"
 	"github.com/gorun-ml/gorun/serving/texts"
 )
 
 // PartRows is the number of input rows in a part, the unit of work that a batch prediction job distributes and
-// saves. The last part of each input file may have fewer.
+// saves. The last part of each input file may have fewer, and so do all parts if rows are large or slow to compute.
 const PartRows = 1024
+
+// Limits on the size of a part, for models that are not from gorun learn.
+const (
+	partBytes     = 32 << 20 // of the input and output tensors, which are in memory together
+	tokenizedRows = 32       // a pretrained text model takes up to a second per row
+)
+
+// smallPartRows returns the number of rows per part for a model, or 0 if it is PartRows. A dynamic axis counts as 512.
+func smallPartRows(specs []serving.Spec, prepared *bundle.Preprocessing) int {
+	row := 0
+	for _, s := range specs {
+		bytes := s.Type.Bytes()
+		for _, d := range s.Shape[1:] {
+			if d == serving.Open {
+				d = 512
+			}
+			bytes = min(bytes*d, partBytes)
+		}
+		row += bytes
+	}
+	rows := min(max(partBytes/max(row, 1), 1), PartRows)
+	if prepared != nil && prepared.Tokenizer != nil {
+		rows = min(rows, tokenizedRows)
+	}
+	return rows % PartRows
+}
+
+// partRows returns the number of rows in a full part.
+func (p *Plan) partRows() int { return cmp.Or(p.smallParts, PartRows) }
+
+// savedPlan is the format of plan.json.
+type savedPlan struct {
+	*Plan
+	SmallParts int `json:"part_rows,omitempty"`
+}
 
 // A Plan describes a batch prediction job. All processes that work on the job use the same plan.
 type Plan struct {
@@ -70,6 +107,7 @@ type Plan struct {
 
 	// Files has a plan for each file if the input is a directory or a pattern. A part never spans two files.
 	Files               []*Plan `json:"files,omitempty"`
+	smallParts          int     // see smallPartRows
 	firstPart, firstRow int     // set for an entry of Files
 
 	// Notes tells the user what was skipped in the input and how ambiguous cells were interpreted.
@@ -234,11 +272,14 @@ func plan(r Request, open engine.Opener) (*Plan, error) {
 	if p.Tabular {
 		return p, p.planTable(r.Strict)
 	}
+	p.smallParts = smallPartRows(slices.Concat(m.Inputs(), m.Outputs()), prepared)
 	if m, err = p.scanFor(m, texts.For(prepared, m.Inputs())); err != nil {
 		return nil, err
 	}
 	if reading, ok := m.(texts.Engine); ok {
 		err = p.noteTruncation(reading.Reader)
+	} else if first, bad := p.collect(p.cells, 0); bad == nil && rowinput.Flattened(first) != "" { // computing reports errors
+		p.Notes = append(p.Notes, p.Input+": "+rowinput.Flattened(first))
 	}
 	return p, cmp.Or(err, p.checkKeep())
 }
@@ -265,7 +306,7 @@ func (p *Plan) Parts() int {
 	if n := len(p.Files); n > 0 {
 		return p.Files[n-1].firstPart + p.Files[n-1].Parts()
 	}
-	return (p.Rows + PartRows - 1) / PartRows
+	return (p.Rows + p.partRows() - 1) / p.partRows()
 }
 
 // RowsDone returns the number of rows whose predictions are already on disk. It counts only the parts (see
@@ -288,7 +329,7 @@ func (p *Plan) span(part int) (lo, hi int) {
 		lo, hi = f.span(local)
 		return f.firstRow + lo, f.firstRow + hi
 	}
-	return part * PartRows, min(p.Rows, (part+1)*PartRows)
+	return part * p.partRows(), min(p.Rows, (part+1)*p.partRows())
 }
 
 func (p *Plan) folder() string { return p.Output + ".parts" }
@@ -351,7 +392,7 @@ func (p *Plan) errOutputExists() error {
 // saveOrCompare writes the plan to the job's working directory, OUTPUT.parts. It returns an error if the directory
 // holds predictions from a different plan, and otherwise the number of parts that are already complete.
 func (p *Plan) saveOrCompare() (done int, err error) {
-	now, err := json.MarshalIndent(p, "", "\t")
+	now, err := json.MarshalIndent(savedPlan{p, p.smallParts}, "", "\t")
 	if err != nil {
 		return 0, err
 	}
@@ -429,9 +470,11 @@ func Read(output string) (*Plan, error) {
 		return nil, fmt.Errorf("%w: all hosts must see the output's directory", err)
 	}
 	p := &Plan{empty: text.AllEmpty} // Rows determines where the table ends
-	if err := json.Unmarshal(file, p); err != nil {
+	saved := savedPlan{Plan: p}
+	if err := json.Unmarshal(file, &saved); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	p.smallParts = saved.SmallParts
 	p.number()
 	return p, nil
 }

@@ -48,11 +48,10 @@ func (c *Snapshot) Read(s *Set, name string, to []float32) { c.read(s.tensors[na
 func (c *Snapshot) Tensor(s *Set, name string, t kernels.Type) (kernels.Vector, error) {
 	x := s.tensors[name]
 	t = x.typeAs(t)
-	data, err := allocate(t.Bytes(x.Data.Len()))
+	data, err := ram.Map(t.Bytes(x.Data.Len()))
 	if err != nil {
-		return kernels.Vector{}, fmt.Errorf("no memory for the tensor %q: %w: use a smaller model or weight type", name, err)
+		return kernels.Vector{}, fmt.Errorf("the tensor %q %w: use a smaller model or weight type", name, err)
 	}
-	ram.UseHugePages(data)
 	c.read(x, kernels.Vector{Type: t, Bytes: data})
 	b := share(data)
 	c.blocks = append(c.blocks, b)
@@ -65,7 +64,7 @@ func share(data []byte) *block {
 	defer blocks.Unlock()
 	for _, b := range blocks.open {
 		if bytes.Equal(b.data, data) {
-			free(data)
+			ram.Unmap(data)
 			b.users++
 			return b
 		}
@@ -93,7 +92,7 @@ func (c *Snapshot) Close() {
 	defer blocks.Unlock()
 	for _, b := range c.blocks {
 		if b.users--; b.users == 0 {
-			free(b.data)
+			ram.Unmap(b.data)
 		}
 	}
 	blocks.open = slices.DeleteFunc(blocks.open, func(b *block) bool { return b.users == 0 })

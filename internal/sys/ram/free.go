@@ -53,6 +53,23 @@ func Check(bytes int64) error {
 	return working.check(bytes)
 }
 
+// Map allocates page-aligned memory outside the Go heap, if [Check] allows it. The caller must free it with [Unmap].
+func Map(bytes int) ([]byte, error) {
+	if err := Check(int64(bytes)); err != nil || bytes == 0 {
+		return nil, err
+	}
+	return mapHugePages(bytes)
+}
+
+func mapHugePages(bytes int) ([]byte, error) {
+	memory, err := mapMemory(bytes)
+	if err != nil {
+		return nil, &ShortageError{Need: Bytes(bytes), Limit: "the system"}
+	}
+	UseHugePages(memory)
+	return memory, nil
+}
+
 // CheckAddressSpace is like Check for bytes that replace as many discarded ones, and so count only against rlimits.
 func CheckAddressSpace(bytes int64) error {
 	if left, limit := rlimitLeft(); bytes > left/4*3 {

@@ -4,4 +4,5 @@ package ram
 
 func mapMemory(bytes int) ([]byte, error) { return make([]byte, bytes), nil }
 
-func unmapMemory([]byte) {}
+// Unmap leaves memory from [Map] to the garbage collector.
+func Unmap([]byte) {}

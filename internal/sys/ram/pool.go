@@ -56,7 +56,7 @@ func (p *pool) borrow(bytes int64, preferred *Block) (*Block, error) {
 			return b, nil
 		}
 		if n := len(p.idle); n > 0 { // replace one, so that there are never more blocks than concurrent borrowers
-			unmapMemory(p.idle[n-1].memory)
+			Unmap(p.idle[n-1].memory)
 			p.idle = slices.Delete(p.idle, n-1, n)
 		}
 		short := p.makeRoom(bytes)
@@ -88,11 +88,10 @@ func (p *pool) takeIdle(bytes int64, preferred *Block) *Block {
 
 // allocate lends a new block.
 func (p *pool) allocate(bytes int64) (*Block, error) {
-	memory, err := mapMemory(int(max(bytes, minBlock)))
+	memory, err := mapHugePages(int(max(bytes, minBlock)))
 	if err != nil {
-		return nil, &ShortageError{Need: Bytes(bytes), Limit: "the system"}
+		return nil, err
 	}
-	UseHugePages(memory)
 	p.lent += int64(len(memory))
 	p.fresh += int64(len(memory))
 	return &Block{pool: p, memory: memory, fresh: true}, nil
@@ -105,7 +104,7 @@ func (p *pool) makeRoom(bytes int64) *ShortageError {
 		return nil
 	}
 	for _, b := range p.idle {
-		unmapMemory(b.memory)
+		Unmap(b.memory)
 	}
 	p.idle = nil
 	debug.FreeOSMemory()
@@ -144,7 +143,7 @@ func (b *Block) Return() {
 		b.fresh = false
 	}
 	if len(b.memory) > maxIdle {
-		unmapMemory(b.memory)
+		Unmap(b.memory)
 	} else {
 		p.idle = append(p.idle, b)
 	}

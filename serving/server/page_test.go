@@ -2,8 +2,6 @@ package server
 
 import (
 	"encoding/binary"
-	"fmt"
-	"hash/fnv"
 	"math"
 	"slices"
 	"testing"
@@ -11,8 +9,10 @@ import (
 	"github.com/gorun-ml/gorun/internal/testutil/browser"
 	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/queue"
 	"github.com/gorun-ml/gorun/serving/repository"
+	"github.com/gorun-ml/gorun/serving/texts"
 )
 
 // bright adds up a grey picture.
@@ -69,15 +69,11 @@ func (mood) Run(in []serving.Tensor) ([]serving.Tensor, error) {
 func TestThePageOnAPhone(t *testing.T) {
 	testsize.Long(t)
 	h, models := start(t, Config{})
-	models.Put(&repository.Version{
-		Model: "tone", Number: 3, Queue: queue.New([]serving.Model{mood{}}, 8, 64, nil), Data: &repository.Data{
-			Labels:        []string{"calm", "excited"},
-			Preprocessing: []byte(`{"hashing":{"function":"fnv1a-64","ngrams":[1,2],"buckets":1000,"most":16},"labels":["calm","excited"]}`),
-		},
-	})
+	hashing := &bundle.Hashing{Function: texts.FNV1a, Words: texts.Words, NGrams: []int{1, 2}, Buckets: 1000, Most: 16}
+	models.Put(prepared("tone", mood{}, bundle.Preprocessing{Hashing: hashing, Labels: []string{"calm", "excited"}}))
 	b := browser.Open(t, h.URL)
 	b.Call("Emulation.setDeviceMetricsOverride", map[string]any{"width": 360, "height": 740, "deviceScaleFactor": 2, "mobile": true}, new(any))
-	b.Until(`$('which').textContent === 'tone, version 3' && document.title === 'tone' && !$('writing').hidden && $('drawing').hidden`)
+	b.Until(`$('which').textContent === 'tone, version 1' && document.title === 'tone' && !$('writing').hidden && $('drawing').hidden`)
 	press := func(key, text string) {
 		for _, kind := range []string{"keyDown", "keyUp"} {
 			b.Call("Input.dispatchKeyEvent", map[string]any{"type": kind, "key": key, "code": key, "text": text, "windowsVirtualKeyCode": map[string]int{"Tab": 9, "Enter": 13}[key]}, new(any))
@@ -88,13 +84,9 @@ func TestThePageOnAPhone(t *testing.T) {
 	b.Until(`document.activeElement === $('text')`)
 	b.Call("Input.insertText", map[string]any{"text": "Free MONEY!"}, new(any))
 	press("Tab", "")
-	press("Tab", "")
 	b.Until(`document.activeElement === $('ask')`)
 	press("Enter", "\r")
 	b.Until(`$('answer').innerText.replace(/\s+/g, ' ') === 'excited 95.3 % calm 4.7 %'`) // 4 n-grams: e³ to 1
-	gram := fnv.New64a()
-	fmt.Fprint(gram, " free") // the first word's pair
-	b.Until(fmt.Sprintf(`JSON.parse($('row').value).text[1] === %d`, 1+gram.Sum64()%999))
 	b.Do(`$('models').tBodies[0].rows[1].querySelector('button').focus()`)
 	b.Do(`show()`)
 	b.Until(`document.activeElement.textContent === 'sum, version 200'`)
@@ -105,21 +97,21 @@ func TestThePageOnAPhone(t *testing.T) {
 // TestThePage has a person with a token look at the models, draw a picture, and ask.
 func TestThePage(t *testing.T) {
 	testsize.Long(t)
-	h, models := start(t, Config{Token: "secret", Version: "v7"})
+	h, models := start(t, Config{Token: "secret", Version: "gorun v7"})
 	models.Put(&repository.Version{Model: "bright", Number: 1, Queue: queue.New([]serving.Model{bright{}}, 8, 64, nil)})
 	b := browser.Open(t, h.URL)
 	b.Until(`!$('login').hidden`)
 	b.Do(`$('token').value = 'wrong', $('login').requestSubmit()`)
 	b.Until(`$('says').textContent.includes('a bearer token is required')`)
 	b.Do(`$('token').value = 'secret', $('login').requestSubmit()`)
-	b.Until(`$('login').hidden && $('version').textContent === 'v7' && $('models').tBodies[0].rows.length === 3`)
-	b.Until(`$('which').textContent === 'sum, version 200' && $('row').value === '{"x":[0,0]}'`)
-	b.Do(`$('row').value = '{"x":[1,2]}', $('ask').click()`)
+	b.Until(`$('login').hidden && document.querySelector('footer').innerText === 'gorun v7' && $('models').tBodies[0].rows.length === 3`)
+	b.Until(`$('which').textContent === 'sum, version 200' && $('row').value === '{"x.0":null,"x.1":null}'`)
+	b.Do(`$('row').value = '{"x.0":1,"x.1":2}', $('ask').click()`)
 	b.Until(`$('answer').innerText === '203'`)
 	b.Do(`show()`)                                                         // and not in two seconds
 	b.Until(`$('models').tBodies[0].rows[2].cells[2].textContent === '1'`) // answered
-	b.Do(`$('row').value = '{"x":[1]}', $('ask').click()`)
-	b.Until(`$('says').textContent.includes('1 numbers for shape [1 2], want 2')`)
+	b.Do(`$('row').value = '{"x.0":1}', $('ask').click()`)
+	b.Until(`$('says').textContent.includes('has no column')`)
 
 	b.Do(`$('models').tBodies[0].rows[0].click()`)
 	b.Until(`$('which').textContent === 'bright, version 1' && !$('drawing').hidden`)

@@ -171,7 +171,7 @@ func TestThePageOfATable(t *testing.T) {
 	b.Until(`$('answer').innerText.replace(/\s+/g, ' ') === 'label late probabilities late 75.0 % on time 25.0 %' && !$('fields').querySelector('b')`)
 	b.Shoot("table")
 	b.Do(`fill('', 'ZZ')`)
-	b.Until(`$('answer').innerText.includes('25.0 %') && $('says').textContent.includes('“ZZ” is not a known category of carrier')`)
+	b.Until(`$('answer').innerText.includes('25.0 %') && $('says').textContent.includes('never saw "ZZ"')`)
 }
 
 func TestCSVIsReadInTheCharsetThatItNames(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"slices"
 	"strconv"
 	"time"
 
@@ -141,7 +142,7 @@ func (s *Server) run(ctx context.Context, name, version string, in []serving.Ten
 		infoFrom(ctx).setVersion(v)
 		var out []serving.Tensor
 		request := repository.Request{Model: name, Version: version, In: in, ReadFor: v}
-		if _, ok := v.Texts.(*tabular.Reader); ok {
+		if _, ok := v.Texts.(*tabular.Reader); ok || v.Texts == nil && areCells(in, v.Queue.Inputs()) {
 			size := 0
 			for _, t := range in {
 				size += len(t.Data)
@@ -156,6 +157,14 @@ func (s *Server) run(ctx context.Context, name, version string, in []serving.Ten
 			return v, out, err
 		}
 	}
+}
+
+// areCells reports whether a request has a string tensor for each column, rather than the model's own inputs.
+func areCells(in []serving.Tensor, inputs []serving.Spec) bool {
+	absent := func(s serving.Spec) bool {
+		return !slices.ContainsFunc(in, func(t serving.Tensor) bool { return t.Name == s.Name && t.Type == s.Type })
+	}
+	return !slices.ContainsFunc(in, func(t serving.Tensor) bool { return t.Type != serving.BYTES }) && slices.ContainsFunc(inputs, absent)
 }
 
 // ask runs a request through the repository and records which version answered.

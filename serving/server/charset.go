@@ -19,7 +19,7 @@ func inUTF8(h http.Header, body []byte) ([]byte, error) {
 	}
 	decoded, err := text.DecodeAs(body, charset)
 	if err != nil {
-		return nil, fmt.Errorf("the request's charset: %w", err)
+		return nil, withStatus(http.StatusUnsupportedMediaType, fmt.Errorf("the request's charset: %w", err))
 	}
 	return decoded, nil
 }

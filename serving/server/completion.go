@@ -32,15 +32,13 @@ type completion struct {
 }
 
 // complete handles the completions and chat completions routes.
-func (s *Server) complete(w http.ResponseWriter, r *http.Request) {
+func (s *Server) complete(w http.ResponseWriter, r *http.Request) error {
 	if len(s.writers) == 0 {
-		fail(w, http.StatusNotFound, fmt.Errorf("text generation model: %w: start gorun serve with one", repository.ErrUnknown))
-		return
+		return withStatus(http.StatusNotFound, fmt.Errorf("text generation model: %w: start gorun serve with one", repository.ErrUnknown))
 	}
 	body, give, err := s.bodies.readUpTo(r, s.maxGenerationBytes())
 	if err != nil {
-		fail(w, s.readStatus(err), err)
-		return
+		return readError(err)
 	}
 	defer give()
 	// The server's usual deadlines assume a quick response. Generation is bounded by the model's context length
@@ -50,7 +48,7 @@ func (s *Server) complete(w http.ResponseWriter, r *http.Request) {
 	c, err := s.prepare(r.Context(), body, r.URL.Path == chatPath)
 	if err != nil {
 		out.fail(err)
-		return
+		return nil
 	}
 	c.scope = cacheScope(r, c.CacheKey)
 	if c.Stream {
@@ -70,6 +68,7 @@ func (s *Server) complete(w http.ResponseWriter, r *http.Request) {
 		out.startTimeout()
 		send(w, r, "application/json", c.answer.Whole(choices, q.tokens))
 	}
+	return nil
 }
 
 // cacheScope returns the part of the prompt cache that a request may use. A cache hit shows in the latency and the

@@ -19,15 +19,13 @@ func (s *Server) ShowDrift(m *drift.Monitor) {
 }
 
 // showDrift responds with a drift report for each version of a model, or only for the version in the path.
-func (s *Server) showDrift(w http.ResponseWriter, r *http.Request) {
+func (s *Server) showDrift(w http.ResponseWriter, r *http.Request) error {
 	if s.drift == nil {
-		fail(w, http.StatusNotFound, errors.New("drift monitoring is off: start the server with --drift"))
-		return
+		return withStatus(http.StatusNotFound, errors.New("drift monitoring is off: start the server with --drift"))
 	}
 	named, err := s.models.Lookup(r.PathValue("model"), r.PathValue("version"))
 	if err != nil {
-		fail(w, status(err), err)
-		return
+		return err
 	}
 	reports := []drift.Report{}
 	for _, v := range s.models.List() {
@@ -35,7 +33,7 @@ func (s *Server) showDrift(w http.ResponseWriter, r *http.Request) {
 			reports = append(reports, s.drift.Report(v))
 		}
 	}
-	answer(w, map[string]any{"versions": reports})
+	return answer(w, map[string]any{"versions": reports})
 }
 
 // rangedColumns is the maximum number of drift-monitored columns per model version for which /metrics also has a

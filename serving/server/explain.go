@@ -88,29 +88,23 @@ func parseExplainRequest(body []byte) (q explainRequest, o explain.Options, err 
 }
 
 // explain handles POST /v1/models/MODEL:explain.
-func (s *Server) explain(w http.ResponseWriter, r *http.Request) {
-	name := r.PathValue("model")
-	if _, err := s.models.Lookup(name, ""); err != nil {
-		fail(w, status(err), err) // before reading a possibly large body
-		return
-	}
-	infoFrom(r.Context()).model = name // no version, so that it is not counted as an inference
+func (s *Server) explain(w http.ResponseWriter, r *http.Request, v *repository.Version) error {
+	infoFrom(r.Context()).model = v.Model // no version, so that it is not counted as an inference
 	body, give, err := s.bodies.read(r)
 	if err != nil {
-		fail(w, s.readStatus(err), err)
-		return
+		return readError(err)
 	}
 	defer give()
 	media, accepted := inJSON, r.Header.Get("Accept")
 	if strings.Contains(accepted, inPNG) && !strings.Contains(accepted, inJSON) {
 		media = inPNG
 	}
-	out, err := s.inTurn(r.Context(), name, text.NullForNaN(body), media)
+	out, err := s.inTurn(r.Context(), v.Model, text.NullForNaN(body), media)
 	if err != nil {
-		fail(w, status(err), err)
-		return
+		return err
 	}
 	send(w, r, media, out)
+	return nil
 }
 
 const inPNG = "image/png"

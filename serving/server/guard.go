@@ -37,7 +37,7 @@ func (r *refusal) announce(h http.Header) {
 
 // guarded restricts h to callers that may perform action on the model in the path. If the path has no model, the
 // caller needs permission for all models.
-func (s *Server) guarded(action access.Action, h http.HandlerFunc) http.HandlerFunc {
+func (s *Server) guarded(action access.Action, h handler) handler {
 	return s.guard(action, h, func(q *requestInfo) error {
 		if q.subject == "" && !q.roles.MayAll(action) {
 			return q.lacks(action, "all models")
@@ -47,24 +47,23 @@ func (s *Server) guarded(action access.Action, h http.HandlerFunc) http.HandlerF
 }
 
 // guardedSome restricts h to callers that may perform action on at least one model.
-func (s *Server) guardedSome(action access.Action, h http.HandlerFunc) http.HandlerFunc {
+func (s *Server) guardedSome(action access.Action, h handler) handler {
 	return s.guard(action, h, func(q *requestInfo) error { return q.maySome(action) })
 }
 
-func (s *Server) guard(action access.Action, h http.HandlerFunc, check func(*requestInfo) error) http.HandlerFunc {
+func (s *Server) guard(action access.Action, h handler, check func(*requestInfo) error) handler {
 	if action == access.Open || s.config.Roles == nil && s.config.Audit == nil {
 		return h
 	}
-	return func(w http.ResponseWriter, r *http.Request) {
+	return func(w http.ResponseWriter, r *http.Request) error {
 		q := infoFrom(r.Context())
 		q.action, q.subject = action, r.PathValue("model")
 		if s.config.Roles != nil {
 			if err := check(q); err != nil {
-				fail(w, status(err), err)
-				return
+				return err
 			}
 		}
-		h(w, r)
+		return h(w, r)
 	}
 }
 

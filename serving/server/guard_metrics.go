@@ -27,7 +27,7 @@ func (m *metrics) countRefusals() {
 
 // showMetrics responds with the metrics of the models that the caller may observe. Server-wide metrics are shown
 // only to callers that may observe all models.
-func (s *Server) showMetrics(w http.ResponseWriter, r *http.Request) {
+func (s *Server) showMetrics(w http.ResponseWriter, r *http.Request) error {
 	var shown prometheus.Gatherer = s.metrics.registry
 	if roles := infoFrom(r.Context()).roles; s.config.Roles != nil && !roles.MayAll(access.Observe) {
 		shown = prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
@@ -43,4 +43,5 @@ func (s *Server) showMetrics(w http.ResponseWriter, r *http.Request) {
 		})
 	}
 	promhttp.HandlerFor(shown, promhttp.HandlerOpts{}).ServeHTTP(w, r)
+	return nil
 }

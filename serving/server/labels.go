@@ -80,31 +80,27 @@ func withID(answer []byte, id string) []byte {
 }
 
 // label handles POST /v2/models/M/labels.
-func (s *Server) label(w http.ResponseWriter, r *http.Request) {
+func (s *Server) label(w http.ResponseWriter, r *http.Request) error {
 	if s.labeller == nil {
-		fail(w, http.StatusNotFound, errors.New("there is no prediction log to join labels with: start the server with --keep-rows DIR"))
-		return
+		return withStatus(http.StatusNotFound, errors.New("there is no prediction log to join labels with: start the server with --keep-rows DIR"))
 	}
 	v, err := s.models.Lookup(r.PathValue("model"), "")
 	if err != nil {
-		fail(w, status(err), err)
-		return
+		return err
 	}
 	body, give, err := s.bodies.read(r)
 	if err != nil {
-		fail(w, s.readStatus(err), err)
-		return
+		return readError(err)
 	}
 	defer give()
 	if body, err = inUTF8(r.Header, body); err != nil {
-		fail(w, http.StatusUnsupportedMediaType, err)
-		return
+		return err
 	}
 	asked, _ := formats(r.Header)
 	receipt, err := s.labeller.Label(r.Context(), v.Model, body, asked == inCSV)
 	if err != nil {
-		fail(w, status(err), err)
-		return
+		return err
 	}
 	send(w, r, inJSON, receipt)
+	return nil
 }

@@ -15,11 +15,11 @@ import (
 type mux struct {
 	routes  *http.ServeMux
 	actions map[string]access.Action // by pattern
-	verbs   map[string]http.HandlerFunc
+	verbs   map[string]handler
 }
 
 func newMux() *mux {
-	return &mux{http.NewServeMux(), make(map[string]access.Action), make(map[string]http.HandlerFunc)}
+	return &mux{http.NewServeMux(), make(map[string]access.Action), make(map[string]handler)}
 }
 
 // pattern returns the pattern of the route that matches r.
@@ -30,16 +30,16 @@ func (m *mux) pattern(r *http.Request) string {
 
 // route registers h for callers that may perform action on the {model} in the path. If the pattern has no {model},
 // callers need permission for all models.
-func (s *Server) route(pattern string, action access.Action, h http.HandlerFunc) {
+func (s *Server) route(pattern string, action access.Action, h handler) {
 	s.mux.actions[pattern] = action
-	s.mux.routes.HandleFunc(pattern, s.guarded(action, h))
+	s.mux.routes.Handle(pattern, s.guarded(action, h))
 }
 
 // routeSome registers h for callers that may perform action on at least one model. The handler must check the
 // specific model with Server.may or Server.sees.
-func (s *Server) routeSome(pattern string, action access.Action, h http.HandlerFunc) {
+func (s *Server) routeSome(pattern string, action access.Action, h handler) {
 	s.mux.actions[pattern] = action
-	s.mux.routes.HandleFunc(pattern, s.guardedSome(action, h))
+	s.mux.routes.Handle(pattern, s.guardedSome(action, h))
 }
 
 // verbs is the ServeMux pattern that matches the KServe V1 routes POST /v1/models/MODEL:VERB, such as :predict.
@@ -47,15 +47,15 @@ const verbs = "POST /v1/models/{verb}"
 
 // verb registers h for POST /v1/models/MODEL:VERB, for callers that may perform action on that model. The model's
 // name is in the path value "model".
-func (s *Server) verb(verb string, action access.Action, h http.HandlerFunc) {
+func (s *Server) verb(verb string, action access.Action, h handler) {
 	if len(s.mux.verbs) == 0 {
-		s.mux.routes.HandleFunc(verbs, s.byVerb)
+		s.mux.routes.Handle(verbs, handler(s.byVerb))
 	}
 	s.mux.actions["POST /v1/models/{model}:"+verb] = action
 	s.mux.verbs[verb] = s.guarded(action, h)
 }
 
-func (s *Server) byVerb(w http.ResponseWriter, r *http.Request) {
+func (s *Server) byVerb(w http.ResponseWriter, r *http.Request) error {
 	name, verb, _ := strings.Cut(r.PathValue("verb"), ":")
 	h := s.mux.verbs[verb]
 	if h == nil {
@@ -65,9 +65,8 @@ func (s *Server) byVerb(w http.ResponseWriter, r *http.Request) {
 				others += " or :" + verb
 			}
 		}
-		fail(w, http.StatusNotFound, fmt.Errorf("%s: want /v1/models/MODEL:predict%s", r.URL.Path, others))
-		return
+		return withStatus(http.StatusNotFound, fmt.Errorf("%s: want /v1/models/MODEL:predict%s", r.URL.Path, others))
 	}
 	r.SetPathValue("model", name)
-	h(w, r)
+	return h(w, r)
 }

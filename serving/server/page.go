@@ -11,10 +11,11 @@ import (
 //go:embed page.html
 var page []byte
 
-func showPage(w http.ResponseWriter, _ *http.Request) {
+func showPage(w http.ResponseWriter, _ *http.Request) error {
 	h := w.Header()
 	h.Set("Content-Type", "text/html; charset=utf-8")
 	h.Set("Content-Security-Policy", "default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; "+
 		"connect-src 'self'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'")
 	w.Write(page)
+	return nil
 }

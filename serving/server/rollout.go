@@ -15,13 +15,12 @@ import (
 // /v2/models/MODEL/rollout. It may be called at most once, before the first request.
 func (s *Server) Rollouts(byModel map[string]func() canary.Status) {
 	s.Register(rollouts(byModel))
-	s.route("GET /v2/models/{model}/rollout", access.Observe, func(w http.ResponseWriter, r *http.Request) {
+	s.route("GET /v2/models/{model}/rollout", access.Observe, func(w http.ResponseWriter, r *http.Request) error {
 		status := byModel[r.PathValue("model")]
 		if status == nil {
-			fail(w, http.StatusNotFound, fmt.Errorf("model %s does not follow a registry tag", r.PathValue("model")))
-			return
+			return withStatus(http.StatusNotFound, fmt.Errorf("model %s does not follow a registry tag", r.PathValue("model")))
 		}
-		answer(w, status())
+		return answer(w, status())
 	})
 }
 

@@ -12,19 +12,19 @@ import (
 func (s *Server) routes() {
 	s.route("GET /{$}", access.Open, showPage)
 	for _, path := range []string{"/v2", "/v2/{$}"} { // the protocol's text uses the first path, its OpenAPI spec the second
-		s.routeSome("GET "+path, access.Observe, func(w http.ResponseWriter, _ *http.Request) {
-			answer(w, map[string]any{"name": "gorun", "version": s.config.Version, "extensions": []string{"binary_tensor_data", "classification"}})
+		s.routeSome("GET "+path, access.Observe, func(w http.ResponseWriter, _ *http.Request) error {
+			return answer(w, map[string]any{"name": "gorun", "version": s.config.Version, "extensions": []string{"binary_tensor_data", "classification"}})
 		})
 	}
 	s.route("GET /v2/health/live", access.Open, healthy)
 	s.route("GET /v2/health/ready", access.Open, s.ready)
 	for _, model := range []string{"/v2/models/{model}", "/v2/models/{model}/versions/{version}"} {
-		s.route("GET "+model, access.Observe, s.metadata)
+		s.route("GET "+model, access.Observe, s.withVersion(s.metadata))
 		s.route("GET "+model+"/ready", access.Observe, s.modelReady)
-		s.route("GET "+model+"/config", access.Observe, s.tritonConfig)
-		s.route("GET "+model+"/preprocessing", access.Observe, s.preprocessing)
+		s.route("GET "+model+"/config", access.Observe, s.withVersion(s.tritonConfig))
+		s.route("GET "+model+"/preprocessing", access.Observe, s.withVersion(s.preprocessing))
 		s.route("GET "+model+"/drift", access.Observe, s.showDrift)
-		s.route("POST "+model+"/infer", access.Predict, s.infer)
+		s.route("POST "+model+"/infer", access.Predict, s.withVersion(s.infer))
 	}
 	s.route("POST /v2/models/{model}/labels", access.Promote, s.label)
 	s.routeSome("POST /v2/repository/index", access.Observe, s.index)
@@ -33,8 +33,8 @@ func (s *Server) routes() {
 	// The KServe V1 protocol.
 	s.routeSome("GET /v1/models", access.Observe, s.list)
 	s.route("GET /v1/models/{model}", access.Observe, s.modelReadyV1)
-	s.verb("predict", access.Predict, s.predictV1)
-	s.verb("explain", access.Explain, s.explain)
+	s.verb("predict", access.Predict, s.withVersion(s.predict))
+	s.verb("explain", access.Explain, s.withVersion(s.explain))
 
 	s.writerRoutes()
 
@@ -50,7 +50,7 @@ func (s *Server) routes() {
 const catchAll = "/"
 
 // unknown handles unknown paths and unsupported methods.
-func (s *Server) unknown(w http.ResponseWriter, r *http.Request) {
+func (s *Server) unknown(w http.ResponseWriter, r *http.Request) error {
 	var allowed []string
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
 		if s.mux.pattern(&http.Request{Method: method, URL: r.URL, Host: r.Host}) != catchAll {
@@ -60,12 +60,11 @@ func (s *Server) unknown(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case allowed != nil:
 		w.Header().Set("Allow", strings.Join(allowed, ", "))
-		fail(w, http.StatusMethodNotAllowed, fmt.Errorf("%s takes %s, not %s", r.URL.Path, strings.Join(allowed, " or "), r.Method))
+		return withStatus(http.StatusMethodNotAllowed, fmt.Errorf("%s takes %s, not %s", r.URL.Path, strings.Join(allowed, " or "), r.Method))
 	case strings.HasPrefix(r.URL.Path, "/v2/repository/"):
-		fail(w, http.StatusNotFound, fmt.Errorf("%s: models are loaded and unloaded when their directories change, not through the API", r.URL.Path))
-	default:
-		fail(w, http.StatusNotFound, fmt.Errorf("no route for %s: GET /v2 and GET /v1/models show what is served", r.URL.Path))
+		return withStatus(http.StatusNotFound, fmt.Errorf("%s: models are loaded and unloaded when their directories change, not through the API", r.URL.Path))
 	}
+	return withStatus(http.StatusNotFound, fmt.Errorf("no route for %s: GET /v2 and GET /v1/models show what is served", r.URL.Path))
 }
 
 // handler returns the handler for r. The health and prediction paths that a hosting platform requires
@@ -73,7 +72,7 @@ func (s *Server) unknown(w http.ResponseWriter, r *http.Request) {
 func (s *Server) handler(r *http.Request) http.Handler {
 	switch {
 	case r.URL.Path == s.config.Routes.Health && reads(r):
-		return http.HandlerFunc(s.ready)
+		return handler(s.ready)
 	case r.URL.Path == s.config.Routes.Predict && r.Method == http.MethodPost:
 		return s.guardedSome(access.Predict, s.predictDefault)
 	}
@@ -82,18 +81,17 @@ func (s *Server) handler(r *http.Request) http.Handler {
 
 func reads(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
 
-func (s *Server) ready(w http.ResponseWriter, _ *http.Request) {
+func (s *Server) ready(w http.ResponseWriter, _ *http.Request) error {
 	if s.draining.Load() {
-		fail(w, http.StatusServiceUnavailable, errors.New("the server is shutting down"))
-		return
+		return withStatus(http.StatusServiceUnavailable, errors.New("the server is shutting down"))
 	}
-	healthy(w, nil)
+	return healthy(w, nil)
 }
 
 // healthy responds to both liveness and readiness checks, with the JSON fields "live" and "ready". The protocol
 // specification requires "live" for both checks, but KServe's client reads "ready".
-func healthy(w http.ResponseWriter, _ *http.Request) {
-	answer(w, map[string]bool{"live": true, "ready": true})
+func healthy(w http.ResponseWriter, _ *http.Request) error {
+	return answer(w, map[string]bool{"live": true, "ready": true})
 }
 
 // allowed authenticates the client of r and applies its rate limit. It returns nil if the request may proceed, and

@@ -80,21 +80,11 @@ func New(models *repository.Repository, c Config) *Server { return NewWriting(mo
 // NewWriting is like [New], but also serves the given text generation models. For their requests, Config.Time
 // limits only the reading of the request and each individual write.
 func NewWriting(models *repository.Repository, c Config, writers ...Writer) *Server {
-	if c.Body == 0 {
-		c.Body = 64 << 20
-	}
-	if c.Bodies == 0 {
-		c.Bodies = 1 << 30
-	}
-	if c.Connections == 0 {
-		c.Connections = 1024
-	}
-	if c.Time == 0 {
-		c.Time = time.Minute
-	}
-	if c.Header == 0 {
-		c.Header = 10 * time.Second
-	}
+	c.Body = cmp.Or(c.Body, 64<<20)
+	c.Bodies = cmp.Or(c.Bodies, 1<<30)
+	c.Connections = cmp.Or(c.Connections, 1024)
+	c.Time = cmp.Or(c.Time, time.Minute)
+	c.Header = cmp.Or(c.Header, 10*time.Second)
 	s := &Server{config: c, models: models, metrics: newMetrics(models), mux: newMux(), after: time.After, began: time.Now(), writers: writers}
 	for _, w := range writers {
 		s.metrics.writer(w.Name, writerVersion)
@@ -134,7 +124,7 @@ func (s *Server) Handler() http.Handler {
 			s.handler(r).ServeHTTP(seen, r)
 		} else {
 			refused.announce(w.Header())
-			fail(seen, refused.status, refused)
+			fail(seen, refused)
 		}
 		if s.config.Audit != nil {
 			s.audit(q, r.Method, r.URL.Path, strconv.Itoa(seen.status))
@@ -225,17 +215,19 @@ func (s *Server) notice(ctx context.Context, failed <-chan error) error {
 
 // status returns the HTTP status for an error.
 func status(err error) int {
-	var bad *serving.BadRequest
-	var large *http.MaxBytesError
+	var stated *statusError
 	var refused *refusal
 	switch {
+	case errors.As(err, &stated):
+		return stated.status
 	case errors.As(err, &refused):
 		return refused.status
-	case errors.As(err, &large):
+	case errors.As(err, new(*http.MaxBytesError)):
 		return http.StatusRequestEntityTooLarge
 	case errors.Is(err, errEncoding):
 		return http.StatusUnsupportedMediaType
-	case errors.As(err, &bad), errors.As(err, new(*v2.NoOutputError)), errors.As(err, new(*openai.Error)), errors.As(err, new(*generate.RequestError)):
+	case errors.As(err, new(*serving.BadRequest)), errors.As(err, new(*v2.NoOutputError)),
+		errors.As(err, new(*openai.Error)), errors.As(err, new(*generate.RequestError)):
 		return http.StatusBadRequest
 	case errors.Is(err, repository.ErrUnknown):
 		return http.StatusNotFound

@@ -68,7 +68,7 @@ func (s *stream) send(all ...[]byte) error {
 func (s *stream) fail(err error) {
 	if !s.begun {
 		s.startTimeout()
-		fail(s.w, status(err), err)
+		fail(s.w, err)
 		return
 	}
 	if seen, ok := s.w.(*recorder); ok {

@@ -7,16 +7,12 @@ import (
 	"strings"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/repository"
 )
 
 // tritonConfig handles GET /v2/models/M/config with Triton's ModelConfig. A max_batch_size above 0 tells clients
 // that the dims omit the batch dimension. The server also accepts larger batches.
-func (s *Server) tritonConfig(w http.ResponseWriter, r *http.Request) {
-	v, err := s.models.Lookup(r.PathValue("model"), r.PathValue("version"))
-	if err != nil {
-		fail(w, status(err), err)
-		return
-	}
+func (s *Server) tritonConfig(w http.ResponseWriter, _ *http.Request, v *repository.Version) error {
 	inputs, outputs := v.Listed(), v.Queue.Outputs()
 	maxBatch, firstDim := 256, 1
 	if slices.ContainsFunc(slices.Concat(inputs, outputs), func(t serving.Spec) bool { return !t.Batched() || len(t.Shape) < 2 }) {
@@ -31,7 +27,7 @@ func (s *Server) tritonConfig(w http.ResponseWriter, r *http.Request) {
 		}
 		return all
 	}
-	answer(w, map[string]any{
+	return answer(w, map[string]any{
 		"name": v.Model, "platform": "onnx_gorun", "max_batch_size": maxBatch,
 		"input": list(inputs, map[string]any{"format": "FORMAT_NONE"}), "output": list(outputs, nil),
 	})

@@ -20,7 +20,7 @@ import (
 // In the KServe V1 protocol, a request is {"instances": [row, …]} and the response is {"predictions": [row, …]}. A
 // row is an array or, for a model with several inputs, an object of arrays.
 
-func (s *Server) list(w http.ResponseWriter, r *http.Request) {
+func (s *Server) list(w http.ResponseWriter, r *http.Request) error {
 	names := []string{}
 	for _, v := range s.models.List() {
 		if s.sees(r.Context(), v.Model) {
@@ -29,68 +29,49 @@ func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 	}
 	list := map[string]any{"models": slices.Compact(names)}
 	s.listWriters(r.Context(), list)
-	answer(w, list)
+	return answer(w, list)
 }
 
-func (s *Server) modelReadyV1(w http.ResponseWriter, r *http.Request) {
+func (s *Server) modelReadyV1(w http.ResponseWriter, r *http.Request) error {
 	name := r.PathValue("model")
-	if s.describe(w, name) {
-		return
-	}
-	if strings.HasSuffix(name, ":predict") || strings.HasSuffix(name, ":explain") {
+	if s.named(name) == nil && (strings.HasSuffix(name, ":predict") || strings.HasSuffix(name, ":explain")) {
 		w.Header().Set("Allow", http.MethodPost)
-		fail(w, http.StatusMethodNotAllowed, fmt.Errorf("%s requires a POST with {\"instances\": [row, ...]}", r.URL.Path))
-		return
+		return withStatus(http.StatusMethodNotAllowed, fmt.Errorf("%s requires a POST with {\"instances\": [row, ...]}", r.URL.Path))
 	}
-	v, err := s.models.Lookup(name, "")
-	if err != nil {
-		fail(w, status(err), err)
-		return
-	}
-	answer(w, map[string]any{"name": v.Model, "ready": true})
-}
-
-func (s *Server) predictV1(w http.ResponseWriter, r *http.Request) {
-	s.predict(w, r, r.PathValue("model"))
+	return s.modelReady(w, r)
 }
 
 // predictDefault handles the prediction routes of platforms whose path has no model name.
-func (s *Server) predictDefault(w http.ResponseWriter, r *http.Request) {
+func (s *Server) predictDefault(w http.ResponseWriter, r *http.Request) error {
 	name := s.config.Default
 	if name == "" {
 		models := s.models.List()
 		if len(models) == 0 {
-			fail(w, http.StatusServiceUnavailable, errors.New("no model is loaded"))
-			return
+			return withStatus(http.StatusServiceUnavailable, errors.New("no model is loaded"))
 		}
 		if name = models[0].Model; models[len(models)-1].Model != name {
-			fail(w, http.StatusNotFound, fmt.Errorf("%s does not name a model and several are loaded: start the server with --default MODEL", r.URL.Path))
-			return
+			return withStatus(http.StatusNotFound, fmt.Errorf("%s does not name a model and several are loaded: start the server with --default MODEL", r.URL.Path))
 		}
 	}
 	if err := s.may(r.Context(), access.Predict, name); err != nil {
-		fail(w, status(err), err)
-		return
+		return err
 	}
-	s.predict(w, r, name)
-}
-
-func (s *Server) predict(w http.ResponseWriter, r *http.Request, name string) {
 	v, err := s.models.Lookup(name, "")
 	if err != nil {
-		fail(w, status(err), err) // before reading a possibly large body
-		return
+		return err
 	}
+	return s.predict(w, r, v)
+}
+
+func (s *Server) predict(w http.ResponseWriter, r *http.Request, v *repository.Version) error {
 	infoFrom(r.Context()).setVersion(v)
 	body, give, err := s.bodies.read(r)
 	if err != nil {
-		fail(w, s.readStatus(err), err)
-		return
+		return readError(err)
 	}
 	defer give()
 	if body, err = inUTF8(r.Header, body); err != nil {
-		fail(w, http.StatusUnsupportedMediaType, err)
-		return
+		return err
 	}
 	asked, answered := formats(r.Header)
 	q := infoFrom(r.Context())
@@ -99,14 +80,12 @@ func (s *Server) predict(w http.ResponseWriter, r *http.Request, name string) {
 		q.id = cmp.Or(idIn(body), q.id)
 	}
 	id := s.returnID(w, q)
-	t, outputs, err := s.predictRows(r.Context(), name, body, asked)
+	t, outputs, err := s.predictRows(r.Context(), v.Model, body, asked)
 	if err != nil {
-		fail(w, status(err), err)
-		return
+		return err
 	}
 	if len(outputs) == 0 || outputs[0].Rows() == 0 {
-		fail(w, http.StatusBadRequest, errors.New("the model has no output"))
-		return
+		return withStatus(http.StatusBadRequest, errors.New("the model has no output"))
 	}
 	csv := &rows.CSV{Verbatim: s.config.VerbatimCSV}
 	var out []byte
@@ -116,8 +95,7 @@ func (s *Server) predict(w http.ResponseWriter, r *http.Request, name string) {
 		out, err = t.predictions(outputs, q.warnings)
 	}
 	if err != nil {
-		fail(w, status(err), err)
-		return
+		return err
 	}
 	if id != "" && answered == inJSON {
 		out = withID(out, id)
@@ -127,6 +105,7 @@ func (s *Server) predict(w http.ResponseWriter, r *http.Request, name string) {
 	}
 	warn(w.Header(), q.warnings)
 	send(w, r, answered, out)
+	return nil
 }
 
 // predictRows looks up a version of the named model, parses the request body of the given media type, and runs

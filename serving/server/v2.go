@@ -7,14 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
-	"github.com/gorun-ml/gorun/serving/internal/openai"
 	"github.com/gorun-ml/gorun/serving/internal/rowinput"
 	"github.com/gorun-ml/gorun/serving/repository"
 	"github.com/gorun-ml/gorun/serving/tabular"
@@ -27,12 +25,7 @@ import (
 const headerLength = "Inference-Header-Content-Length"
 
 // metadata handles GET /v2/models/M.
-func (s *Server) metadata(w http.ResponseWriter, r *http.Request) {
-	v, err := s.models.Lookup(r.PathValue("model"), r.PathValue("version"))
-	if err != nil {
-		fail(w, status(err), err)
-		return
-	}
+func (s *Server) metadata(w http.ResponseWriter, _ *http.Request, v *repository.Version) error {
 	type tensor struct {
 		Name  string       `json:"name"`
 		Type  serving.Type `json:"datatype"`
@@ -52,52 +45,38 @@ func (s *Server) metadata(w http.ResponseWriter, r *http.Request) {
 	if columns := v.About().Columns; len(columns) > 0 {
 		metadata["columns"] = columns
 	}
-	answer(w, metadata)
+	return answer(w, metadata)
 }
 
 // preprocessing responds with a description of how raw data is converted to the model's input, and of what the
 // outputs mean.
-func (s *Server) preprocessing(w http.ResponseWriter, r *http.Request) {
-	v, err := s.models.Lookup(r.PathValue("model"), r.PathValue("version"))
-	if err != nil {
-		fail(w, status(err), err)
-		return
-	}
-	answer(w, json.RawMessage(cmp.Or(string(v.About().Preprocessing), "null")))
+func (s *Server) preprocessing(w http.ResponseWriter, _ *http.Request, v *repository.Version) error {
+	return answer(w, json.RawMessage(cmp.Or(string(v.About().Preprocessing), "null")))
 }
 
-func (s *Server) modelReady(w http.ResponseWriter, r *http.Request) {
-	if r.PathValue("version") == "" && s.describe(w, r.PathValue("model")) {
-		return
+func (s *Server) modelReady(w http.ResponseWriter, r *http.Request) error {
+	if name := r.PathValue("model"); r.PathValue("version") == "" && s.named(name) != nil {
+		return s.describe(w, name)
 	}
 	v, err := s.models.Lookup(r.PathValue("model"), r.PathValue("version"))
 	if err != nil {
-		fail(w, status(err), err)
-		return
+		return err
 	}
-	answer(w, map[string]any{"name": v.Model, "ready": true})
+	return answer(w, map[string]any{"name": v.Model, "ready": true})
 }
 
-func (s *Server) infer(w http.ResponseWriter, r *http.Request) {
-	name, version := r.PathValue("model"), r.PathValue("version")
-	v, err := s.models.Lookup(name, version)
-	if err != nil {
-		fail(w, status(err), err) // before reading a possibly large body
-		return
-	}
+func (s *Server) infer(w http.ResponseWriter, r *http.Request, v *repository.Version) error {
 	q := infoFrom(r.Context())
 	q.setVersion(v)
 	body, give, err := s.bodies.read(r)
 	if err != nil {
-		fail(w, s.readStatus(err), err)
-		return
+		return readError(err)
 	}
 	defer give()
 	header := -1
 	if h := r.Header.Get(headerLength); h != "" {
 		if header, err = strconv.Atoi(h); err != nil || header < 0 {
-			fail(w, http.StatusBadRequest, fmt.Errorf("%s is %q: want a number of bytes", headerLength, h))
-			return
+			return withStatus(http.StatusBadRequest, fmt.Errorf("%s is %q: want a number of bytes", headerLength, h))
 		}
 	}
 	if header < 0 {
@@ -105,23 +84,20 @@ func (s *Server) infer(w http.ResponseWriter, r *http.Request) {
 	}
 	request, err := v2.ParseRequest(body, header)
 	if err != nil {
-		fail(w, http.StatusBadRequest, err)
-		return
+		return withStatus(http.StatusBadRequest, err)
 	}
 	if request.ID != "" {
 		q.id = request.ID
 	}
 	request.ID = cmp.Or(request.ID, s.returnID(w, q))
-	v, outputs, err := s.run(r.Context(), name, version, request.Inputs)
+	v, outputs, err := s.run(r.Context(), r.PathValue("model"), r.PathValue("version"), request.Inputs)
 	if err != nil {
-		fail(w, status(err), err)
-		return
+		return err
 	}
 	response := v2.Response{Model: v.Model, Version: v.Name(), ID: request.ID, Outputs: outputs, Exact: q.exact, Labels: v.About().Labels, Warnings: q.warnings}
 	out, header, err := response.Append(nil, request)
 	if err != nil {
-		fail(w, status(err), err)
-		return
+		return err
 	}
 	media := "application/json"
 	if header >= 0 {
@@ -130,6 +106,7 @@ func (s *Server) infer(w http.ResponseWriter, r *http.Request) {
 	}
 	warn(w.Header(), q.warnings)
 	send(w, r, media, out)
+	return nil
 }
 
 // run executes an Open Inference Protocol request.
@@ -199,18 +176,7 @@ func (s *Server) ask(ctx context.Context, request repository.Request) (*reposito
 	return v, out, err
 }
 
-// readStatus returns the HTTP status for an error from reading a request body.
-func (s *Server) readStatus(err error) int {
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return http.StatusRequestTimeout
-	}
-	if code := status(err); code != http.StatusInternalServerError {
-		return code
-	}
-	return http.StatusBadRequest
-}
-
-func (s *Server) index(w http.ResponseWriter, r *http.Request) {
+func (s *Server) index(w http.ResponseWriter, r *http.Request) error {
 	type entry struct {
 		Name    string `json:"name"`
 		Version string `json:"version"`
@@ -222,32 +188,5 @@ func (s *Server) index(w http.ResponseWriter, r *http.Request) {
 			list = append(list, entry{v.Model, v.Name(), "READY"})
 		}
 	}
-	answer(w, list)
-}
-
-func answer(w http.ResponseWriter, v any) {
-	out, err := json.Marshal(v)
-	if err != nil {
-		fail(w, http.StatusInternalServerError, err)
-		return
-	}
-	w.Header().Set("Content-Type", "application/json")
-	w.Write(out)
-}
-
-// fail writes an error response in the format of the request's protocol.
-func fail(w http.ResponseWriter, code int, err error) {
-	out, _ := json.Marshal(map[string]string{"error": err.Error()})
-	if seen, ok := w.(*recorder); ok {
-		seen.about.why = err
-		if seen.writes {
-			out = openai.Failure(code, err)
-		}
-	}
-	w.Header().Set("Content-Type", "application/json")
-	if overloaded(err) {
-		w.Header().Set("Retry-After", "1")
-	}
-	w.WriteHeader(code)
-	w.Write(out)
+	return answer(w, list)
 }

@@ -44,9 +44,9 @@ func (s *Server) writerRoutes() {
 	s.routeSome("POST "+completionsPath, access.Predict, s.complete)
 	s.routeSome("POST "+chatPath, access.Predict, s.complete)
 	if len(s.writers) > 0 { // Hugging Face model names contain a slash
-		s.routeSome("GET /v1/models/{owner}/{model}", access.Observe, func(w http.ResponseWriter, r *http.Request) {
+		s.routeSome("GET /v1/models/{owner}/{model}", access.Observe, func(w http.ResponseWriter, r *http.Request) error {
 			r.SetPathValue("model", r.PathValue("owner")+"/"+r.PathValue("model"))
-			s.guarded(access.Observe, s.modelReadyV1)(w, r)
+			return s.guarded(access.Observe, s.modelReadyV1)(w, r)
 		})
 	}
 }
@@ -85,16 +85,11 @@ func (s *Server) writer(ctx context.Context, name string) (*Writer, error) {
 	return nil, fmt.Errorf("model %.100q: %w: the text generation models are %q", name, repository.ErrUnknown, names)
 }
 
-// describe reports whether name is a text generation model (a Writer). If so, it responds with a description of the
-// model that suits both OpenAI clients and KServe probes.
-func (s *Server) describe(w http.ResponseWriter, name string) bool {
-	if s.named(name) == nil {
-		return false
-	}
+// describe responds with a description of a text generation model that suits both OpenAI clients and KServe probes.
+func (s *Server) describe(w http.ResponseWriter, name string) error {
 	model := openai.Model(name, s.began.Unix())
 	model["name"], model["ready"] = name, true
-	answer(w, model)
-	return true
+	return answer(w, model)
 }
 
 // listWriters adds the text generation models, in OpenAI's list format, to the KServe response of GET /v1/models.

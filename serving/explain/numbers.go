@@ -1,7 +1,6 @@
 package explain
 
 import (
-	"encoding/binary"
 	"math"
 	"slices"
 	"strconv"
@@ -44,10 +43,8 @@ func numbers(t serving.Tensor) []float64 { return numeric.All(t.Type, t.Data) }
 // BYTES.
 func appendNumber(data []byte, v float64, t serving.Type) ([]byte, error) {
 	switch {
-	case t == serving.FP32:
-		return binary.LittleEndian.AppendUint32(data, math.Float32bits(float32(v))), nil
-	case t == serving.FP64:
-		return binary.LittleEndian.AppendUint64(data, math.Float64bits(v)), nil
+	case t == serving.FP32 || t == serving.FP64:
+		return numeric.AppendFloat(t, data, v), nil
 	case t == serving.BYTES:
 		return serving.AppendString(data, ""), nil
 	case t == serving.BOOL:

@@ -3,11 +3,10 @@
 package export
 
 import (
-	"encoding/binary"
 	"fmt"
-	"math"
 	"strings"
 
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/op"
@@ -57,10 +56,4 @@ func fill(m *onnx.Model, weight func(name string) ([]float32, error)) error {
 	return m.Check()
 }
 
-func floats(x []float32) []byte {
-	out := make([]byte, 0, 4*len(x))
-	for _, v := range x {
-		out = binary.LittleEndian.AppendUint32(out, math.Float32bits(v))
-	}
-	return out
-}
+func floats(x []float32) []byte { return numeric.Encode(x...) }

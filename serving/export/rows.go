@@ -5,10 +5,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 	"reflect"
 	"slices"
 
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/op"
 )
@@ -285,12 +285,7 @@ func integersOf(t onnx.Tensor) (list []int) {
 	return list
 }
 
-func floatsOf(t onnx.Tensor) (list []float32) {
-	for b := range slices.Chunk(t.Data, 4) {
-		list = append(list, math.Float32frombits(binary.LittleEndian.Uint32(b)))
-	}
-	return list
-}
+func floatsOf(t onnx.Tensor) []float32 { return numeric.Decode[float32](t.Data) }
 
 // collect returns the results of applying f to each element of list.
 func collect[T, U any](list []T, f func(T) U) []U {

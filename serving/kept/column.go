@@ -2,7 +2,6 @@ package kept
 
 import (
 	"cmp"
-	"encoding/binary"
 	"encoding/json"
 	"io"
 	"math"
@@ -198,14 +197,12 @@ func (c cells) at(i int) parquet.Value {
 	switch c.of {
 	case serving.BYTES:
 		return parquet.ValueOf(c.texts[i])
-	case serving.FP32, serving.FP16, serving.BF16:
+	case serving.FP16, serving.BF16, serving.FP32:
 		return parquet.FloatValue(float32(numeric.At(c.of, c.data, i)))
 	case serving.FP64:
 		return parquet.DoubleValue(numeric.At(c.of, c.data, i))
 	case serving.BOOL:
 		return parquet.BooleanValue(c.data[i] != 0)
-	case serving.INT64, serving.UINT64: // a float64 has too few digits
-		return parquet.Int64Value(int64(binary.LittleEndian.Uint64(c.data[8*i:])))
 	}
-	return parquet.Int64Value(int64(numeric.At(c.of, c.data, i)))
+	return parquet.Int64Value(numeric.Int(c.of, c.data, i))
 }

@@ -3,10 +3,10 @@ package onnx
 import (
 	"encoding/binary"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/onnx/onnxpb"
 	"google.golang.org/protobuf/proto"
 )
@@ -118,17 +118,11 @@ func readTensor(t *onnxpb.TensorProto) (Tensor, error) {
 	case t.RawData != nil:
 		out.Data = t.RawData
 	case len(t.GetFloatData()) > 0 && out.Type == Float32:
-		for _, v := range t.GetFloatData() {
-			out.Data = binary.LittleEndian.AppendUint32(out.Data, math.Float32bits(v))
-		}
+		out.Data = numeric.Encode(t.GetFloatData()...)
 	case len(t.GetDoubleData()) > 0 && out.Type == Float64:
-		for _, v := range t.GetDoubleData() {
-			out.Data = binary.LittleEndian.AppendUint64(out.Data, math.Float64bits(v))
-		}
+		out.Data = numeric.Encode(t.GetDoubleData()...)
 	case len(t.GetInt64Data()) > 0 && out.Type == Int64:
-		for _, v := range t.GetInt64Data() {
-			out.Data = binary.LittleEndian.AppendUint64(out.Data, uint64(v))
-		}
+		out.Data = numeric.Encode(t.GetInt64Data()...)
 	case len(t.GetUint64Data()) > 0:
 		for _, v := range t.GetUint64Data() {
 			if out.Type.Bytes() == 8 {

@@ -3,12 +3,12 @@ package predict
 import (
 	"encoding/binary"
 	"fmt"
-	"math"
 	"os"
 	"strconv"
 
 	"github.com/gorun-ml/gorun/internal/formats/tablefile"
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/worker/data/parquet"
 )
 
@@ -89,7 +89,6 @@ func (t keptType) parquet(value string) any {
 
 // element decodes the first element of data as a Parquet value, and returns it with its size in bytes.
 func element(t serving.Type, data []byte) (v any, size int) {
-	little := binary.LittleEndian
 	size = t.Bytes()
 	if t == serving.BYTES {
 		size = 4
@@ -99,29 +98,21 @@ func element(t serving.Type, data []byte) (v any, size int) {
 	}
 	switch t {
 	case serving.FP32:
-		return math.Float32frombits(little.Uint32(data)), size
+		return float32(numeric.At(t, data, 0)), size
 	case serving.FP64:
-		return math.Float64frombits(little.Uint64(data)), size
+		return numeric.At(t, data, 0), size
 	case serving.INT64:
-		return int64(little.Uint64(data)), size
-	case serving.INT32:
-		return int32(little.Uint32(data)), size
-	case serving.INT16:
-		return int32(int16(little.Uint16(data))), size
-	case serving.INT8:
-		return int32(int8(data[0])), size
+		return numeric.Int(t, data, 0), size
+	case serving.INT32, serving.INT16, serving.INT8:
+		return int32(numeric.Int(t, data, 0)), size
 	case serving.UINT64:
-		return little.Uint64(data), size
-	case serving.UINT32:
-		return little.Uint32(data), size
-	case serving.UINT16:
-		return uint32(little.Uint16(data)), size
-	case serving.UINT8:
-		return uint32(data[0]), size
+		return uint64(numeric.Int(t, data, 0)), size
+	case serving.UINT32, serving.UINT16, serving.UINT8:
+		return uint32(numeric.Int(t, data, 0)), size
 	case serving.BOOL:
 		return data[0] != 0, size
 	case serving.BYTES:
-		size += int(little.Uint32(data))
+		size += int(binary.LittleEndian.Uint32(data))
 		return string(data[4:min(size, len(data))]), size
 	}
 	return nil, size

@@ -1,7 +1,6 @@
 package quantize
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -10,6 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/formats/onnxbuild"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/engine"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
@@ -72,8 +72,7 @@ func calibrate(m *onnx.Model, samples [][]serving.Tensor) (map[string]span, erro
 		}
 		for _, t := range all {
 			s := seen[names[t.Name]]
-			for at := 0; at < len(t.Data); at += 4 {
-				v := math.Float32frombits(binary.LittleEndian.Uint32(t.Data[at:]))
+			for _, v := range numeric.Decode[float32](t.Data) {
 				if v != v || math.IsInf(float64(v), 0) {
 					return nil, fmt.Errorf("the model produces %v for a sample", v)
 				}

@@ -1,29 +1,19 @@
 package quantize
 
 import (
-	"encoding/binary"
 	"math"
 
 	"github.com/gorun-ml/gorun/internal/formats/onnxbuild"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
 // numbers decodes a float32 tensor.
-func numbers(t *onnx.Tensor) []float32 {
-	x := make([]float32, len(t.Data)/4)
-	for i := range x {
-		x[i] = math.Float32frombits(binary.LittleEndian.Uint32(t.Data[4*i:]))
-	}
-	return x
-}
+func numbers(t *onnx.Tensor) []float32 { return numeric.Decode[float32](t.Data) }
 
 func floats(name string, x []float32, shape ...int) onnx.Tensor {
-	t := onnx.Tensor{Name: name, Type: onnx.Float32, Shape: append([]int{}, shape...), Data: make([]byte, 0, 4*len(x))}
-	for _, v := range x {
-		t.Data = binary.LittleEndian.AppendUint32(t.Data, math.Float32bits(v))
-	}
-	return t
+	return onnx.Tensor{Name: name, Type: onnx.Float32, Shape: append([]int{}, shape...), Data: numeric.Encode(x...)}
 }
 
 // largest8 is the largest magnitude of a quantized weight. CPUs with AVX2 but without VNNI add two input-weight

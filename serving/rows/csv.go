@@ -2,17 +2,14 @@ package rows
 
 import (
 	"bufio"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
-	"math"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/gorun-ml/gorun/serving"
-	"github.com/gorun-ml/gorun/serving/v2"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 )
 
 // CSV encodes outputs as CSV. To prevent formula injection, it prefixes an apostrophe to any string that a
@@ -44,35 +41,15 @@ func (c *CSV) Append(out []byte, outputs []serving.Tensor, i int) ([]byte, error
 			}
 			continue
 		}
-		size, row := t.Type.Bytes(), len(t.Data)/t.Rows()
-		for at := i * row; at < (i+1)*row; at += size {
-			if k > 0 || at > i*row {
+		width := t.Type.Count(t.Data) / t.Rows()
+		for at := range width {
+			if k > 0 || at > 0 {
 				out = append(out, ',')
 			}
-			one := serving.Tensor{Type: t.Type, Data: t.Data[at : at+size]}
-			if v, is := float(one); is && (math.IsNaN(v) || math.IsInf(v, 0)) {
-				out = strconv.AppendFloat(out, v, 'g', -1, 32)
-				continue
-			}
-			number, err := v2.AppendNumbers(out, one)
-			if err != nil {
-				return nil, err
-			}
-			out = slices.Delete(number[:len(number)-1], len(out), len(out)+1) // without the brackets
+			out, _ = numeric.AppendText(out, t.Type, t.Data, i*width+at) // CSV can hold NaN and infinity
 		}
 	}
 	return append(out, '\n'), nil
-}
-
-// float returns the value of a single-element tensor, and whether it is FP32 or FP64.
-func float(t serving.Tensor) (v float64, is bool) {
-	switch t.Type {
-	case serving.FP32:
-		return float64(math.Float32frombits(binary.LittleEndian.Uint32(t.Data))), true
-	case serving.FP64:
-		return math.Float64frombits(binary.LittleEndian.Uint64(t.Data)), true
-	}
-	return 0, false
 }
 
 // formulas are the characters that can make a spreadsheet treat a CSV field as a formula if the field begins with

@@ -4,9 +4,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	pb "github.com/gorun-ml/gorun/serving/rpc/inferencepb"
 )
 
@@ -78,21 +78,13 @@ func numbers(t serving.Type, c *pb.InferTensorContents) (data []byte, err error)
 	order := binary.LittleEndian
 	switch t {
 	case serving.FP32:
-		for _, v := range c.GetFp32Contents() {
-			data = order.AppendUint32(data, math.Float32bits(v))
-		}
+		data = numeric.Encode(c.GetFp32Contents()...)
 	case serving.FP64:
-		for _, v := range c.GetFp64Contents() {
-			data = order.AppendUint64(data, math.Float64bits(v))
-		}
+		data = numeric.Encode(c.GetFp64Contents()...)
 	case serving.INT64:
-		for _, v := range c.GetInt64Contents() {
-			data = order.AppendUint64(data, uint64(v))
-		}
+		data = numeric.Encode(c.GetInt64Contents()...)
 	case serving.UINT64:
-		for _, v := range c.GetUint64Contents() {
-			data = order.AppendUint64(data, v)
-		}
+		data = numeric.Encode(c.GetUint64Contents()...)
 	case serving.INT8, serving.INT16, serving.INT32:
 		size := t.Bytes()
 		for _, v := range c.GetIntContents() {
@@ -114,13 +106,7 @@ func numbers(t serving.Type, c *pb.InferTensorContents) (data []byte, err error)
 			data = serving.AppendString(data, string(v))
 		}
 	case serving.BOOL:
-		for _, v := range c.GetBoolContents() {
-			b := byte(0)
-			if v {
-				b = 1
-			}
-			data = append(data, b)
-		}
+		data = numeric.Encode(c.GetBoolContents()...)
 	}
 	return data, nil
 }
@@ -128,42 +114,34 @@ func numbers(t serving.Type, c *pb.InferTensorContents) (data []byte, err error)
 // contents converts a tensor's data to gRPC's typed contents, using the field for its element type, such as
 // fp32_contents.
 func contents(t serving.Tensor) (*pb.InferTensorContents, error) {
-	c, size, order := &pb.InferTensorContents{}, t.Type.Bytes(), binary.LittleEndian
-	if t.Type == serving.BYTES {
+	c := &pb.InferTensorContents{}
+	switch t.Type {
+	case serving.FP32:
+		c.Fp32Contents = numeric.Decode[float32](t.Data)
+	case serving.FP64:
+		c.Fp64Contents = numeric.Decode[float64](t.Data)
+	case serving.INT64:
+		c.Int64Contents = numeric.Decode[int64](t.Data)
+	case serving.UINT64:
+		c.Uint64Contents = numeric.Decode[uint64](t.Data)
+	case serving.BOOL:
+		c.BoolContents = numeric.Decode[bool](t.Data)
+	case serving.INT8, serving.INT16, serving.INT32:
+		for i := range t.Type.Count(t.Data) {
+			c.IntContents = append(c.IntContents, int32(numeric.Int(t.Type, t.Data, i)))
+		}
+	case serving.UINT8, serving.UINT16, serving.UINT32:
+		for i := range t.Type.Count(t.Data) {
+			c.UintContents = append(c.UintContents, uint32(numeric.Int(t.Type, t.Data, i)))
+		}
+	case serving.BYTES:
 		texts, err := serving.Strings(t.Data)
 		for _, text := range texts {
 			c.BytesContents = append(c.BytesContents, []byte(text))
 		}
 		return c, err
-	}
-	if size == 0 || t.Type == serving.FP16 || t.Type == serving.BF16 {
+	default:
 		return nil, fmt.Errorf("output %s has type %s, which has no contents field: use raw contents", t.Name, t.Type)
-	}
-	for at := 0; at < len(t.Data); at += size {
-		switch e := t.Data[at:]; t.Type {
-		case serving.FP32:
-			c.Fp32Contents = append(c.Fp32Contents, math.Float32frombits(order.Uint32(e)))
-		case serving.FP64:
-			c.Fp64Contents = append(c.Fp64Contents, math.Float64frombits(order.Uint64(e)))
-		case serving.INT64:
-			c.Int64Contents = append(c.Int64Contents, int64(order.Uint64(e)))
-		case serving.INT32:
-			c.IntContents = append(c.IntContents, int32(order.Uint32(e)))
-		case serving.UINT64:
-			c.Uint64Contents = append(c.Uint64Contents, order.Uint64(e))
-		case serving.UINT32:
-			c.UintContents = append(c.UintContents, order.Uint32(e))
-		case serving.INT16:
-			c.IntContents = append(c.IntContents, int32(int16(order.Uint16(e))))
-		case serving.UINT16:
-			c.UintContents = append(c.UintContents, uint32(order.Uint16(e)))
-		case serving.INT8:
-			c.IntContents = append(c.IntContents, int32(int8(e[0])))
-		case serving.UINT8:
-			c.UintContents = append(c.UintContents, uint32(e[0]))
-		case serving.BOOL:
-			c.BoolContents = append(c.BoolContents, e[0] != 0)
-		}
 	}
 	return c, nil
 }

@@ -1,12 +1,11 @@
 package server
 
 import (
-	"encoding/binary"
 	"math"
 	"slices"
 
-	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 )
 
 // rounded returns the tensors rounded according to Config.Round. It rounds copies, because watchers may still be
@@ -15,27 +14,16 @@ func (s *Server) rounded(tensors []serving.Tensor) []serving.Tensor {
 	if s.config.Round == nil {
 		return tensors
 	}
-	order := binary.LittleEndian
-	single := func(x float32) float32 { return float32(s.round(float64(x))) }
 	tensors = slices.Clone(tensors)
-	for i := range tensors {
-		t := &tensors[i]
-		if t.Type != serving.FP64 && t.Type != serving.FP32 && t.Type != serving.FP16 && t.Type != serving.BF16 {
+	for i, t := range tensors {
+		if !numeric.IsFloat(t.Type) {
 			continue
 		}
-		t.Data = slices.Clone(t.Data)
-		for p := range slices.Chunk(t.Data, t.Type.Bytes()) {
-			switch t.Type {
-			case serving.FP64:
-				order.PutUint64(p, math.Float64bits(s.round(math.Float64frombits(order.Uint64(p)))))
-			case serving.FP32:
-				order.PutUint32(p, math.Float32bits(single(math.Float32frombits(order.Uint32(p)))))
-			case serving.FP16:
-				order.PutUint16(p, uint16(kernels.ToF16(single(kernels.F16(order.Uint16(p)).Float32()))))
-			default:
-				order.PutUint16(p, uint16(kernels.ToBF16(single(kernels.BF16(order.Uint16(p)).Float32()))))
-			}
+		data := make([]byte, 0, len(t.Data))
+		for k := range t.Type.Count(t.Data) {
+			data = numeric.AppendFloat(t.Type, data, s.round(numeric.At(t.Type, t.Data, k)))
 		}
+		tensors[i].Data = data
 	}
 	return tensors
 }

@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"unsafe"
 
-	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/internal/numeric"
 )
@@ -135,21 +134,20 @@ func misplaced(data []byte, at int) error {
 // AppendNumber parses s as an element of type t and appends it to out.
 func AppendNumber(out []byte, s string, t serving.Type) ([]byte, error) {
 	switch t {
-	case serving.FP32:
-		if s == "0" { // fast path: many inputs are mostly zeros
+	case serving.FP32, serving.FP64, serving.FP16, serving.BF16:
+		if s == "0" && t == serving.FP32 { // fast path: many inputs are mostly zeros
 			return append(out, 0, 0, 0, 0), nil
 		}
-		v, err := strconv.ParseFloat(s, 32)
+		size := t.Bytes()
+		v, err := strconv.ParseFloat(s, 8*max(size, 4))
 		if err != nil {
 			return nil, notA(s, t)
 		}
-		return binary.LittleEndian.AppendUint32(out, math.Float32bits(float32(v))), nil
-	case serving.FP64:
-		v, err := strconv.ParseFloat(s, 64)
-		if err != nil {
+		more := numeric.AppendFloat(t, out, v)
+		if size == 2 && math.IsInf(numeric.At(t, more[len(out):], 0), 0) && !math.IsInf(v, 0) {
 			return nil, notA(s, t)
 		}
-		return binary.LittleEndian.AppendUint64(out, math.Float64bits(v)), nil
+		return more, nil
 	case serving.BOOL:
 		switch s {
 		case "true", "1":
@@ -158,17 +156,6 @@ func AppendNumber(out []byte, s string, t serving.Type) ([]byte, error) {
 			return append(out, 0), nil
 		}
 		return nil, notA(s, t)
-	case serving.FP16, serving.BF16:
-		v, err := strconv.ParseFloat(s, 32)
-		if err != nil {
-			return nil, notA(s, t)
-		}
-		half := kernels.Vector{Type: halves[t], Bytes: make([]byte, 2)}
-		kernels.Convert(half, kernels.Of([]float32{float32(v)}))
-		if math.IsInf(numeric.At(t, half.Bytes, 0), 0) && !math.IsInf(v, 0) {
-			return nil, notA(s, t)
-		}
-		return append(out, half.Bytes...), nil
 	case serving.BYTES:
 		return serving.AppendString(out, s), nil
 	case serving.UINT8, serving.UINT16, serving.UINT32, serving.UINT64:
@@ -185,9 +172,6 @@ func AppendNumber(out []byte, s string, t serving.Type) ([]byte, error) {
 		return appendWhole(out, uint64(v), t.Bytes()), nil
 	}
 }
-
-// halves maps the 16-bit floating-point types to their kernel types.
-var halves = map[serving.Type]kernels.Type{serving.FP16: kernels.Float16, serving.BF16: kernels.BFloat16}
 
 // appendWhole appends the integer v to out in little-endian order, using the given size in bytes.
 func appendWhole(out []byte, v uint64, size int) []byte {
@@ -258,40 +242,18 @@ func AppendNumbers(out []byte, t serving.Tensor) ([]byte, error) {
 			if i > 0 {
 				out = append(out, ',')
 			}
-			quoted, _ := json.Marshal(text) // marshaling a string cannot fail
-			out = append(out, quoted...)
+			out = appendString(out, text)
 		}
 		return append(out, ']'), nil
 	}
-	size := t.Type.Bytes()
-	for i := 0; i < len(t.Data); i += size {
+	for i := range t.Type.Count(t.Data) {
 		if i > 0 {
 			out = append(out, ',')
 		}
-		e := t.Data[i : i+size]
-		switch t.Type {
-		case serving.FP32, serving.FP64, serving.FP16, serving.BF16:
-			v := numeric.At(t.Type, e, 0)
-			if math.IsNaN(v) || math.IsInf(v, 0) {
-				return nil, &NotFiniteError{t.Name, v, i / size}
-			}
-			out = strconv.AppendFloat(out, v, 'g', -1, max(8*size, 32))
-		case serving.BOOL:
-			out = strconv.AppendBool(out, e[0] != 0)
-		case serving.UINT8, serving.UINT16, serving.UINT32, serving.UINT64:
-			out = strconv.AppendUint(out, whole(e), 10)
-		default: // sign-extend
-			shift := 64 - 8*size
-			out = strconv.AppendInt(out, int64(whole(e)<<shift)>>shift, 10)
+		var finite bool
+		if out, finite = numeric.AppendText(out, t.Type, t.Data, i); !finite {
+			return nil, &NotFiniteError{t.Name, numeric.At(t.Type, t.Data, i), i}
 		}
 	}
 	return append(out, ']'), nil
-}
-
-// whole decodes a little-endian unsigned integer.
-func whole(e []byte) (v uint64) {
-	for i, b := range e {
-		v |= uint64(b) << (8 * i)
-	}
-	return v
 }

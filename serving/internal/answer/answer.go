@@ -3,7 +3,6 @@
 package answer
 
 import (
-	"encoding/binary"
 	"fmt"
 	"math"
 	"slices"
@@ -207,7 +206,7 @@ func Texts(t serving.Tensor) (list []string) {
 	for i, x := range numeric.All(t.Type, t.Data) {
 		switch {
 		case t.Type == serving.INT64:
-			list = append(list, strconv.FormatInt(int64(binary.LittleEndian.Uint64(t.Data[8*i:])), 10))
+			list = append(list, strconv.FormatInt(numeric.Int(t.Type, t.Data, i), 10))
 		case x == math.Trunc(x):
 			list = append(list, strconv.FormatFloat(x, 'f', 0, 64))
 		default:

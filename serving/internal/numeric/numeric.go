@@ -1,4 +1,4 @@
-// Package numeric decodes and compares the elements of tensors. A type parameter T stands for serving.Type, which
+// Package numeric encodes, decodes and compares the elements of tensors. A type parameter T stands for serving.Type, which
 // cannot be named here because package serving imports this package.
 package numeric
 
@@ -24,22 +24,30 @@ func At[T ~string](t T, data []byte, i int) float64 {
 		return float64(kernels.F16(order.Uint16(data[2*i:])).Float32())
 	case "BF16":
 		return float64(kernels.BF16(order.Uint16(data[2*i:])).Float32())
-	case "INT64":
-		return float64(int64(order.Uint64(data[8*i:])))
-	case "INT32":
-		return float64(int32(order.Uint32(data[4*i:])))
-	case "INT16":
-		return float64(int16(order.Uint16(data[2*i:])))
-	case "INT8":
-		return float64(int8(data[i]))
 	case "UINT64":
 		return float64(order.Uint64(data[8*i:]))
-	case "UINT32":
-		return float64(order.Uint32(data[4*i:]))
-	case "UINT16":
-		return float64(order.Uint16(data[2*i:]))
 	}
-	return float64(data[i])
+	return float64(Int(t, data, i))
+}
+
+// Int returns element i of data, whose element type t must be an integer type or BOOL. A UINT64 keeps its bits.
+func Int[T ~string](t T, data []byte, i int) int64 {
+	order := binary.LittleEndian
+	switch t {
+	case "INT64", "UINT64":
+		return int64(order.Uint64(data[8*i:]))
+	case "INT32":
+		return int64(int32(order.Uint32(data[4*i:])))
+	case "INT16":
+		return int64(int16(order.Uint16(data[2*i:])))
+	case "INT8":
+		return int64(int8(data[i]))
+	case "UINT32":
+		return int64(order.Uint32(data[4*i:]))
+	case "UINT16":
+		return int64(order.Uint16(data[2*i:]))
+	}
+	return int64(data[i])
 }
 
 // All returns all elements of data, whose element type t must have a fixed size.

@@ -2,16 +2,14 @@ package rowinput
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"maps"
 	"math"
 	"slices"
-	"strconv"
 
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
-	"github.com/gorun-ml/gorun/serving/v2"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 )
 
 // Specs returns the inputs that a server advertises for the model. If the model has no categorical or percentage
@@ -121,16 +119,13 @@ func (r *Reader) Tensors(in []serving.Tensor) (*Rows, error) {
 // shift removes the first element from t's data and returns it as text. The data must hold at least one complete
 // element.
 func shift(t *serving.Tensor) string {
-	first := serving.Tensor{Type: t.Type}
+	data := t.Data
 	if t.Type == serving.BYTES {
-		end := 4 + binary.LittleEndian.Uint32(t.Data)
-		first.Data, t.Data = t.Data[4:end], t.Data[end:]
-		return string(first.Data)
+		end := 4 + binary.LittleEndian.Uint32(data)
+		t.Data = data[end:]
+		return string(data[4:end])
 	}
-	first.Data, t.Data = t.Data[:t.Type.Bytes()], t.Data[t.Type.Bytes():]
-	field, err := appendOne(make([]byte, 0, 32), first)
-	if e := (*v2.NotFiniteError)(nil); errors.As(err, &e) {
-		return strconv.FormatFloat(e.Value, 'g', -1, 64)
-	}
+	t.Data = data[t.Type.Bytes():]
+	field, _ := numeric.AppendText(make([]byte, 0, 32), t.Type, data, 0)
 	return string(field)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/internal/answer"
+	"github.com/gorun-ml/gorun/serving/internal/perrow"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
@@ -93,19 +94,12 @@ func (s *Session) Run(in []serving.Tensor) ([]serving.Tensor, error) {
 			row[k] = in[k].Part(i, i+1)
 		}
 		out, err := s.compute(row)
+		if err == nil {
+			all, err = perrow.Append(all, out, rows)
+		}
 		if err != nil {
 			return nil, err
 		}
-		if i == 0 {
-			all = out
-			continue
-		}
-		for k := range out {
-			all[k].Data = append(all[k].Data, out[k].Data...)
-		}
-	}
-	for k := range all {
-		all[k].Shape[0] = rows
 	}
 	return all, nil
 }

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -23,51 +25,30 @@ func (v Version) write(dir, name string, number int) error {
 	if err != nil {
 		return err
 	}
-	metrics, err := document(v.Metrics)
-	if err != nil {
-		return fmt.Errorf("metrics: %w", err)
+	files := map[string][]byte{
+		"model.onnx":       model,
+		"MLmodel":          []byte(mlModel(v.Model)),
+		"requirements.txt": []byte(requirements),
+		"conda.yaml":       []byte(conda),
+		"python_env.yaml":  []byte(pythonEnv),
 	}
-	provenance, err := document(v.Provenance)
-	if err != nil {
-		return err
-	}
-	labels, err := document(config(name, v.Preprocessing))
-	if err != nil {
-		return err
-	}
-	prepared, err := document(v.Preprocessing)
-	if err != nil {
-		return fmt.Errorf("preprocessing: %w", err)
-	}
-	example, err := document(example(v.Model))
-	if err != nil {
-		return err
-	}
-	for _, f := range []struct {
-		name string
-		data []byte
-	}{
-		{"model.onnx", model},
-		{"metrics.json", metrics},
-		{"provenance.json", provenance},
-		{"config.json", labels},
-		{"preprocessing.json", prepared},
-		{"input_example.json", example},
-		{"MLmodel", []byte(mlModel(v.Model))},
-		{"requirements.txt", []byte(requirements)},
-		{"conda.yaml", []byte(conda)},
-		{"python_env.yaml", []byte(pythonEnv)},
-	} {
-		if err := replace(filepath.Join(dir, f.name), f.data); err != nil {
-			return err
-		}
+	documents := map[string]any{
+		"metrics":       v.Metrics,
+		"provenance":    v.Provenance,
+		"config":        config(name, v.Preprocessing),
+		"preprocessing": v.Preprocessing,
+		"input_example": example(v.Model),
 	}
 	if v.Baseline != nil {
-		text, err := document(v.Baseline)
-		if err != nil {
-			return fmt.Errorf("baseline: %w", err)
+		documents["baseline"] = v.Baseline
+	}
+	for _, what := range slices.Sorted(maps.Keys(documents)) {
+		if files[what+".json"], err = document(documents[what]); err != nil {
+			return fmt.Errorf("%s: %w", what, err)
 		}
-		if err := replace(filepath.Join(dir, "baseline.json"), text); err != nil {
+	}
+	for file, data := range files {
+		if err := replace(filepath.Join(dir, file), data); err != nil {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // A Type is a tensor's element type, named as in the Open Inference Protocol.
@@ -154,14 +155,11 @@ func Arrange(specs []Spec, given []Tensor) (in []Tensor, rows int, err error) {
 }
 
 func names(specs []Spec) string {
-	s := ""
-	for i, spec := range specs {
-		if i > 0 {
-			s += ", "
-		}
-		s += spec.Name
+	var list []string
+	for _, s := range specs {
+		list = append(list, s.Name)
 	}
-	return s
+	return strings.Join(list, ", ")
 }
 
 // A BadRequest is an error caused by the client's request.
@@ -181,10 +179,7 @@ func (t *Tensor) Part(from, to int) Tensor {
 		part.Data = t.Data[from*row : to*row]
 		return part
 	}
-	row := 1 // strings per row
-	for _, d := range t.Shape[1:] {
-		row *= d
-	}
+	row := Spec{Shape: t.Shape}.Row()             // strings per row
 	skip := func(data []byte, count int) []byte { // Check has verified that no string is truncated
 		for ; count > 0; count-- {
 			data = data[4+binary.LittleEndian.Uint32(data):]

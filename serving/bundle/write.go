@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -110,26 +111,16 @@ func drop(dir string, number int, step func()) (err error) {
 	if err != nil {
 		return err
 	}
-	newest, there := 0, false
-	for _, n := range numbers {
-		if n == number {
-			there = true
-		} else {
-			newest = n
-		}
-	}
+	others := slices.DeleteFunc(slices.Clone(numbers), func(n int) bool { return n == number })
 	switch {
-	case !there:
+	case len(others) == len(numbers):
 		return fmt.Errorf("bundle %s has no version %d: it has %v", dir, number, numbers)
-	case newest == 0:
+	case len(others) == 0:
 		return fmt.Errorf("bundle %s has only version %d: remove the directory instead", dir, number)
 	}
+	newest := slices.Max(others)
 	prefix := strconv.Itoa(number) + "/"
-	for file := range u.listed {
-		if strings.HasPrefix(file, prefix) {
-			delete(u.listed, file)
-		}
-	}
+	maps.DeleteFunc(u.listed, func(file, _ string) bool { return strings.HasPrefix(file, prefix) })
 	if err := os.WriteFile(filepath.Join(u.temp, dropped+strconv.Itoa(number)), nil, 0o644); err != nil {
 		return fmt.Errorf("bundle %s: %w", dir, err)
 	}

@@ -81,19 +81,20 @@ func (l *layout) layer(ctx context.Context, entries []entry) (p packedLayer, err
 	}
 	defer f.Close()
 	inside, outside := sha256.New(), sha256.New()
-	size := new(byteCounter)
-	zip := gzip.NewWriter(io.MultiWriter(f, outside, size))
+	zip := gzip.NewWriter(io.MultiWriter(f, outside))
 	out := tar.NewWriter(io.MultiWriter(zip, inside))
 	for _, e := range entries {
 		if err := e.write(ctx, out); err != nil {
 			return p, err
 		}
 	}
-	if err := errors.Join(out.Close(), zip.Close(), f.Sync(), f.Close()); err != nil {
+	err = errors.Join(out.Close(), zip.Close())
+	size, seekErr := f.Seek(0, io.SeekCurrent)
+	if err := errors.Join(err, seekErr, f.Sync(), f.Close()); err != nil {
 		return p, err
 	}
 	p.diff = digest.NewDigest(digest.SHA256, inside)
-	p.blob = ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayerGzip, Digest: digest.NewDigest(digest.SHA256, outside), Size: int64(*size)}
+	p.blob = ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayerGzip, Digest: digest.NewDigest(digest.SHA256, outside), Size: size}
 	return p, l.storeBlob(f.Name(), p.blob.Digest)
 }
 
@@ -133,15 +134,6 @@ func (e entry) write(ctx context.Context, out *tar.Writer) error {
 		return fmt.Errorf("%s changed after verification: try again", e.path)
 	}
 	return nil
-}
-
-// byteCounter is a writer that counts bytes.
-type byteCounter int64
-
-// Write adds len(p) to the count.
-func (c *byteCounter) Write(p []byte) (int, error) {
-	*c += byteCounter(len(p))
-	return len(p), nil
 }
 
 // contextReader is a reader that fails once its context is done.

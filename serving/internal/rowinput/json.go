@@ -193,16 +193,13 @@ func (r *Reader) AppendJSON(out []byte, outputs []serving.Tensor, i int) ([]byte
 		if k > 0 {
 			out = append(out, ',')
 		}
-		t, width := outputs[k].Part(i, i+1), 1
-		for _, d := range t.Shape {
-			width *= d
-		}
+		t := outputs[k].Part(i, i+1)
 		out = appendKey(out, t.Name)
 		var err error
 		switch {
 		case r.classes(t):
 			out, err = r.appendClasses(out, t)
-		case width == 1:
+		case serving.Spec{Shape: t.Shape}.Row() == 1:
 			out, err = appendOne(out, t)
 		default:
 			out, err = v2.AppendNumbers(out, t)

@@ -236,10 +236,7 @@ func (r *Reader) warnUnseen(b *Rows) {
 // Header returns the CSV column names for outputs. Probability columns are named after their classes.
 func (r *Reader) Header(outputs []serving.Tensor) (names []string) {
 	for _, t := range outputs {
-		width := 1
-		for _, d := range t.Shape[1:] {
-			width *= d
-		}
+		width := serving.Spec{Shape: t.Shape}.Row()
 		for k := range width {
 			switch {
 			case r.classes(t):

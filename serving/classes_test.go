@@ -5,13 +5,12 @@ import (
 	"math"
 	"slices"
 	"testing"
+
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 )
 
 func TestClasses(t *testing.T) {
-	var data []byte
-	for _, v := range []float32{1, 5, 10, 4, -1, -0.25, -3, -0.5} {
-		data = binary.LittleEndian.AppendUint32(data, math.Float32bits(v))
-	}
+	data := numeric.Encode[float32](1, 5, 10, 4, -1, -0.25, -3, -0.5)
 	scores := Tensor{Name: "y", Type: FP32, Shape: []int{2, 4}, Data: data}
 	for _, c := range []struct {
 		most   int

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 )
 
 // negative answers with its input times -1.
@@ -26,10 +27,7 @@ func (negative) Run(in []serving.Tensor) ([]serving.Tensor, error) {
 }
 
 func tensor(width int, values ...float32) []serving.Tensor {
-	t := serving.Tensor{Name: "x", Type: serving.FP32, Shape: []int{len(values) / width, width}}
-	for _, v := range values {
-		t.Data = binary.LittleEndian.AppendUint32(t.Data, math.Float32bits(v))
-	}
+	t := serving.Tensor{Name: "x", Type: serving.FP32, Shape: []int{len(values) / width, width}, Data: numeric.Encode(values...)}
 	return []serving.Tensor{t}
 }
 

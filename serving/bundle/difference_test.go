@@ -1,22 +1,18 @@
 package bundle
 
 import (
-	"encoding/binary"
-	"math"
 	"path/filepath"
 	"reflect"
 	"testing"
 
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
 // scaled answers with its input times w.
 func scaled(w ...float32) Version {
 	v := doubled()
-	t := onnx.Tensor{Name: "w", Type: onnx.Float32, Shape: []int{len(w)}}
-	for _, x := range w {
-		t.Data = binary.LittleEndian.AppendUint32(t.Data, math.Float32bits(x))
-	}
+	t := onnx.Tensor{Name: "w", Type: onnx.Float32, Shape: []int{len(w)}, Data: numeric.Encode(w...)}
 	v.Model.Tensors = []onnx.Tensor{t}
 	v.Model.Nodes = []onnx.Node{{Op: "Mul", Name: "mul", In: []string{"x", "w"}, Out: []string{"y"}}}
 	return v

@@ -8,12 +8,12 @@ import (
 
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/internal/answer"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
 func matrix(width int, values ...float32) []serving.Tensor {
-	data, _ := binary.Append(nil, binary.LittleEndian, values)
-	return []serving.Tensor{{Name: "x", Type: serving.FP32, Shape: []int{len(values) / width, width}, Data: data}}
+	return []serving.Tensor{{Name: "x", Type: serving.FP32, Shape: []int{len(values) / width, width}, Data: numeric.Encode(values...)}}
 }
 
 func words(list ...string) []serving.Tensor {

@@ -16,6 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/export"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/data"
@@ -183,10 +184,7 @@ func TestIdsFindTheirRows(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	in := serving.Tensor{Name: export.Input, Type: serving.FP32, Shape: []int{1, 3}}
-	for _, id := range []float32{7, 0, 9} {
-		in.Data = binary.LittleEndian.AppendUint32(in.Data, math.Float32bits(id))
-	}
+	in := serving.Tensor{Name: export.Input, Type: serving.FP32, Shape: []int{1, 3}, Data: numeric.Encode[float32](7, 0, 9)}
 	out, err := e.Run([]serving.Tensor{in})
 	if err != nil {
 		t.Fatal(err)
@@ -314,10 +312,7 @@ func TestTheModelPreparesRawNumbers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		in := serving.Tensor{Name: export.Input, Type: serving.FP32, Shape: []int{1, 4}}
-		for _, v := range []float32{0, 51, 102, 255} {
-			in.Data = binary.LittleEndian.AppendUint32(in.Data, math.Float32bits(v))
-		}
+		in := serving.Tensor{Name: export.Input, Type: serving.FP32, Shape: []int{1, 4}, Data: numeric.Encode[float32](0, 51, 102, 255)}
 		out, err := e.Run([]serving.Tensor{in})
 		if err != nil {
 			t.Fatal(err)

@@ -28,6 +28,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/canary"
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/evaluate"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/loader"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/serving/promotion"
@@ -177,7 +178,7 @@ func (w *world) serve(r canary.Rules) *server {
 
 // ask is the answer to -4, which must be a number.
 func (s *server) ask() float32 {
-	x := binary.LittleEndian.AppendUint32(nil, math.Float32bits(-4))
+	x := numeric.Encode[float32](-4)
 	_, out, err := s.Loader.Models.Run(context.Background(), "m", "", []serving.Tensor{{Name: "x", Type: serving.FP32, Shape: []int{1, 1}, Data: x}})
 	if err != nil {
 		s.t.Errorf("a request failed: %v", err)

@@ -18,6 +18,7 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/loader"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/serving/repository"
@@ -37,7 +38,7 @@ func multiplied(by byte) bundle.Version {
 }
 
 func ask(ctx context.Context, models *repository.Repository) (answer float32, err error) {
-	two := binary.LittleEndian.AppendUint32(nil, math.Float32bits(2))
+	two := numeric.Encode[float32](2)
 	_, out, err := models.Run(ctx, "m", "", []serving.Tensor{{Name: "x", Type: serving.FP32, Shape: []int{1, 1}, Data: two}})
 	if err != nil {
 		return 0, err

@@ -2,23 +2,16 @@ package onnx
 
 import (
 	"bytes"
-	"encoding/binary"
-	"math"
 	"reflect"
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/onnx/onnxpb"
 	"google.golang.org/protobuf/proto"
 )
 
-func floats(values ...float32) []byte {
-	var b []byte
-	for _, v := range values {
-		b = binary.LittleEndian.AppendUint32(b, math.Float32bits(v))
-	}
-	return b
-}
+var floats = numeric.Encode[float32]
 
 // perceptron is relu(x·w + b) with an attribute of each type.
 func perceptron() *Model {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 )
 
 func TestAnswersOfAClassifier(t *testing.T) {
@@ -23,10 +24,7 @@ func TestAnswersOfAClassifier(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		out := serving.Tensor{Name: "y", Type: serving.FP32, Shape: []int{2, 3}}
-		for _, v := range x.numbers {
-			out.Data = binary.LittleEndian.AppendUint32(out.Data, math.Float32bits(v))
-		}
+		out := serving.Tensor{Name: "y", Type: serving.FP32, Shape: []int{2, 3}, Data: numeric.Encode(x.numbers...)}
 		e := csvOutput{specs: a.specs(specs)}
 		got := e.head(2)
 		made, err := a.make([]serving.Tensor{out})
@@ -62,10 +60,7 @@ func TestOtherNumbersAreNoLabels(t *testing.T) {
 func TestTheModelsOwnLabelCounts(t *testing.T) {
 	specs := []serving.Spec{{Name: "label", Type: serving.INT64, Shape: []int{serving.Open}}, {Name: "scores", Type: serving.FP32, Shape: []int{serving.Open, 3}}}
 	numbers := func(values ...float32) serving.Tensor {
-		out := serving.Tensor{Name: "scores", Type: serving.FP32, Shape: []int{len(values) / 3, 3}}
-		for _, v := range values {
-			out.Data = binary.LittleEndian.AppendUint32(out.Data, math.Float32bits(v))
-		}
+		out := serving.Tensor{Name: "scores", Type: serving.FP32, Shape: []int{len(values) / 3, 3}, Data: numeric.Encode(values...)}
 		return out
 	}
 	said := func(classes ...uint64) serving.Tensor {

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/serving/predict"
 )
@@ -96,13 +96,7 @@ func TestRowsOfAnyLength(t *testing.T) {
 	}
 }
 
-func floats(values ...float32) []byte {
-	var out []byte
-	for _, v := range values {
-		out = binary.LittleEndian.AppendUint32(out, math.Float32bits(v))
-	}
-	return out
-}
+var floats = numeric.Encode[float32]
 
 func file(t *testing.T, name, text string) string {
 	t.Helper()

@@ -12,6 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/export"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/op"
@@ -93,11 +94,7 @@ func answers(t *testing.T, m *onnx.Model, in []serving.Tensor) []float32 {
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := make([]float32, len(out[0].Data)/4)
-	for i := range x {
-		x[i] = math.Float32frombits(binary.LittleEndian.Uint32(out[0].Data[4*i:]))
-	}
-	return x
+	return numeric.Decode[float32](out[0].Data)
 }
 
 // What is asked is among the samples: nothing is beyond the ranges of int8-static.

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	grpcstatus "google.golang.org/grpc/status"
 
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/repository"
 	pb "github.com/gorun-ml/gorun/serving/rpc/inferencepb"
 )
@@ -102,10 +103,7 @@ func TestTheProtocolOverRPC(t *testing.T) {
 	}
 	raw := twoRows("sum", "100")
 	raw.Inputs[0].Contents = nil
-	var data []byte
-	for _, v := range []float32{1, 2, 3, 4} {
-		data = binary.LittleEndian.AppendUint32(data, math.Float32bits(v))
-	}
+	data := numeric.Encode[float32](1, 2, 3, 4)
 	raw.RawInputContents = [][]byte{data}
 	raw.Outputs = []*pb.ModelInferRequest_InferRequestedOutputTensor{{Name: "y"}}
 	if r, err = client.ModelInfer(ctx, raw); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
@@ -58,7 +59,7 @@ func TestPercentagesAreListedAsText(t *testing.T) {
 	if specs := r.Specs(); len(specs) != 2 || specs[0].Type != serving.FP32 || specs[1].Type != serving.BYTES {
 		t.Errorf("the inputs are %v, want FP32 for x and BYTES for rate", specs)
 	}
-	half := binary.LittleEndian.AppendUint32(nil, math.Float32bits(0.5))
+	half := numeric.Encode[float32](0.5)
 	_, err := r.Tensors([]serving.Tensor{{Name: "x", Type: serving.FP32, Shape: []int{1}, Data: half}, {Name: "rate", Type: serving.FP32, Shape: []int{1}, Data: half}})
 	if err == nil || !strings.Contains(err.Error(), "a percentage or a fraction") {
 		t.Errorf("a tensor of numbers for rate: %v", err)

@@ -10,6 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
@@ -56,11 +57,7 @@ func run(t *testing.T, m *onnx.Model, in []serving.Tensor) []float32 {
 	if err != nil {
 		t.Fatal(err)
 	}
-	numbers := make([]float32, len(out[0].Data)/4)
-	if _, err := binary.Decode(out[0].Data, binary.LittleEndian, numbers); err != nil {
-		t.Fatal(err)
-	}
-	return numbers
+	return numeric.Decode[float32](out[0].Data)
 }
 
 // The whole graph on dense rows checks the product of sparse ones.

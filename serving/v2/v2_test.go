@@ -9,15 +9,10 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 )
 
-func fp32(values ...float32) []byte {
-	var b []byte
-	for _, v := range values {
-		b = binary.LittleEndian.AppendUint32(b, math.Float32bits(v))
-	}
-	return b
-}
+var fp32 = numeric.Encode[float32]
 
 func TestRequestsInJSONAndBinaryAreTheSame(t *testing.T) {
 	text := `{"id":"7","inputs":[{"name":"x","datatype":"FP32","shape":[2,2],"data":[[1,2.5],[-3e1,0]]}],"outputs":[{"name":"y","parameters":{"binary_data":true}}]}`

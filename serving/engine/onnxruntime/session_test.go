@@ -16,6 +16,7 @@ import (
 
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/engine"
+	"github.com/gorun-ml/gorun/serving/internal/numeric"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
@@ -62,12 +63,7 @@ func model(add string) []byte {
 	return file
 }
 
-func floats(x ...float32) (data []byte) {
-	for _, v := range x {
-		data = binary.LittleEndian.AppendUint32(data, math.Float32bits(v))
-	}
-	return data
-}
+var floats = numeric.Encode[float32]
 
 // TestManyAskOneSession has inputs lie at odd addresses, as they do in requests.
 func TestManyAskOneSession(t *testing.T) {

@@ -8,20 +8,13 @@ import (
 
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
+	"github.com/gorun-ml/gorun/serving/internal/onnxtest"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/serving/texts"
 )
 
 // same answers its input: scores of classes, or with one column a regression's value.
-func same(width int) *onnx.Model {
-	shape := []onnx.Dim{{Name: "rows"}, {Size: width}}
-	return &onnx.Model{
-		Name:    "same",
-		Inputs:  []onnx.Value{{Name: "x", Type: onnx.Float32, Shape: shape}},
-		Outputs: []onnx.Value{{Name: "y", Type: onnx.Float32, Shape: shape}},
-		Nodes:   []onnx.Node{{Op: "Identity", Name: "same", In: []string{"x"}, Out: []string{"y"}}},
-	}
-}
+func same(width int) *onnx.Model { return onnxtest.Elementwise("Identity", width) }
 
 // larger says "no" if its first column is the larger, and else "yes".
 func larger() *onnx.Model {

@@ -29,8 +29,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/evaluate"
 	"github.com/gorun-ml/gorun/serving/internal/numeric"
+	"github.com/gorun-ml/gorun/serving/internal/onnxtest"
 	"github.com/gorun-ml/gorun/serving/loader"
-	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/serving/promotion"
 	"github.com/gorun-ml/gorun/serving/registry"
 	"github.com/gorun-ml/gorun/serving/repository"
@@ -94,13 +94,9 @@ func (w *world) tag(name string) *registry.Repository {
 
 // push releases a version that is one operator, and returns its tag.
 func (w *world) push(op, input string) (tag string) {
-	rows := []onnx.Dim{{Name: "rows"}, {Size: 1}}
-	_, err := bundle.Write(w.dir, bundle.Version{Model: &onnx.Model{
-		Name:    "m",
-		Inputs:  []onnx.Value{{Name: input, Type: onnx.Float32, Shape: rows}},
-		Outputs: []onnx.Value{{Name: "y", Type: onnx.Float32, Shape: rows}},
-		Nodes:   []onnx.Node{{Op: op, Name: "op", In: []string{input}, Out: []string{"y"}}},
-	}})
+	m := onnxtest.Elementwise(op, 1)
+	m.Inputs[0].Name, m.Nodes[0].In[0] = input, input
+	_, err := bundle.Write(w.dir, bundle.Version{Model: m})
 	w.check(err)
 	tag = strconv.Itoa(len(w.pushed) + 1)
 	w.pushed[tag] = filepath.Join(w.TempDir(), "m")

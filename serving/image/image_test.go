@@ -24,7 +24,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 
 	"github.com/gorun-ml/gorun/serving/bundle"
-	"github.com/gorun-ml/gorun/serving/onnx"
+	"github.com/gorun-ml/gorun/serving/internal/onnxtest"
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
@@ -32,14 +32,8 @@ import (
 func written(t *testing.T) (dir string) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "digits")
-	rows := []onnx.Dim{{Name: "rows"}, {Size: 1}}
 	_, err := bundle.Write(dir, bundle.Version{
-		Model: &onnx.Model{
-			Name:    "m",
-			Inputs:  []onnx.Value{{Name: "x", Type: onnx.Float32, Shape: rows}},
-			Outputs: []onnx.Value{{Name: "y", Type: onnx.Float32, Shape: rows}},
-			Nodes:   []onnx.Node{{Op: "Identity", Name: "same", In: []string{"x"}, Out: []string{"y"}}},
-		},
+		Model:      onnxtest.Elementwise("Identity", 1),
 		Provenance: map[string]string{bundle.Revision: "7f76760"},
 	})
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/internal/numeric"
+	"github.com/gorun-ml/gorun/serving/internal/onnxtest"
 	"github.com/gorun-ml/gorun/serving/loader"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/serving/repository"
@@ -27,14 +28,7 @@ import (
 
 // multiplied answers with its input times a number.
 func multiplied(by byte) bundle.Version {
-	value := []onnx.Dim{{Name: "rows"}, {Size: 1}}
-	return bundle.Version{Model: &onnx.Model{
-		Name:    "m",
-		Inputs:  []onnx.Value{{Name: "x", Type: onnx.Float32, Shape: value}},
-		Outputs: []onnx.Value{{Name: "y", Type: onnx.Float32, Shape: value}},
-		Tensors: []onnx.Tensor{{Name: "by", Type: onnx.Int8, Shape: []int{1}, Data: []byte{by}}},
-		Nodes:   []onnx.Node{{Op: "Mul", Name: "mul", In: []string{"x", "by"}, Out: []string{"y"}}},
-	}}
+	return bundle.Version{Model: onnxtest.Elementwise("Mul", 1, onnx.Tensor{Name: "by", Type: onnx.Int8, Shape: []int{1}, Data: []byte{by}})}
 }
 
 func ask(ctx context.Context, models *repository.Repository) (answer float32, err error) {

@@ -14,6 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/internal/numeric"
+	"github.com/gorun-ml/gorun/serving/internal/onnxtest"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/serving/predict"
 )
@@ -24,14 +25,8 @@ func double(t *testing.T, width int) string { return doubles(t, width, nil) }
 func doubles(t *testing.T, width int, prepared *bundle.Preprocessing) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "double")
-	shape := []onnx.Dim{{Name: "rows"}, {Size: width}}
-	_, err := bundle.Write(dir, bundle.Version{Preprocessing: prepared, Model: &onnx.Model{
-		Name:    "double",
-		Inputs:  []onnx.Value{{Name: "x", Type: onnx.Float32, Shape: shape}},
-		Outputs: []onnx.Value{{Name: "y", Type: onnx.Float32, Shape: shape}},
-		Tensors: []onnx.Tensor{{Name: "two", Type: onnx.Float32, Shape: []int{1}, Data: floats(2)}},
-		Nodes:   []onnx.Node{{Op: "Mul", Name: "mul", In: []string{"x", "two"}, Out: []string{"y"}}},
-	}})
+	two := onnx.Tensor{Name: "two", Type: onnx.Float32, Shape: []int{1}, Data: floats(2)}
+	_, err := bundle.Write(dir, bundle.Version{Preprocessing: prepared, Model: onnxtest.Elementwise("Mul", width, two)})
 	if err != nil {
 		t.Fatal(err)
 	}

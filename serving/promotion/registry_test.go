@@ -20,6 +20,7 @@ import (
 
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/evaluate"
+	"github.com/gorun-ml/gorun/serving/internal/onnxtest"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/serving/registry"
 	"github.com/gorun-ml/gorun/serving/signature"
@@ -111,14 +112,9 @@ func (s *site) open(tag string) *registry.Repository {
 func (s *site) push(signed bool) { s.pushPrepared(signed, nil) }
 
 func (s *site) pushPrepared(signed bool, p *bundle.Preprocessing) {
-	dir, value := filepath.Join(s.dir, "times"), []onnx.Dim{{Name: "rows"}, {Size: 1}}
-	version, err := bundle.Write(dir, bundle.Version{Preprocessing: p, Model: &onnx.Model{
-		Name:    "times",
-		Inputs:  []onnx.Value{{Name: "x", Type: onnx.Float32, Shape: value}},
-		Outputs: []onnx.Value{{Name: "y", Type: onnx.Float32, Shape: value}},
-		Tensors: []onnx.Tensor{{Name: "by", Type: onnx.Int8, Shape: []int{1}, Data: []byte{byte(len(s.digests) + 1)}}},
-		Nodes:   []onnx.Node{{Op: "Mul", Name: "mul", In: []string{"x", "by"}, Out: []string{"y"}}},
-	}})
+	dir := filepath.Join(s.dir, "times")
+	by := onnx.Tensor{Name: "by", Type: onnx.Int8, Shape: []int{1}, Data: []byte{byte(len(s.digests) + 1)}}
+	version, err := bundle.Write(dir, bundle.Version{Preprocessing: p, Model: onnxtest.Elementwise("Mul", 1, by)})
 	s.must(err)
 	if signed {
 		s.must(signature.Sign(dir, s.key))

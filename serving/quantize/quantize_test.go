@@ -13,6 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/export"
 	"github.com/gorun-ml/gorun/serving/internal/numeric"
+	"github.com/gorun-ml/gorun/serving/internal/onnxtest"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/op"
@@ -167,12 +168,7 @@ func TestEachOutputHasItsScale(t *testing.T) {
 }
 
 func TestWhatCanNotBeMadeSmallerIsSaid(t *testing.T) {
-	m := &onnx.Model{
-		Name:    "m",
-		Inputs:  []onnx.Value{{Name: "x", Type: onnx.Float32, Shape: []onnx.Dim{{Name: "rows"}, {Size: 2}}}},
-		Outputs: []onnx.Value{{Name: "y", Type: onnx.Float32, Shape: []onnx.Dim{{Name: "rows"}, {Size: 2}}}},
-		Nodes:   []onnx.Node{{Op: "Relu", Name: "n", In: []string{"x"}, Out: []string{"y"}}},
-	}
+	m := onnxtest.Elementwise("Relu", 2)
 	for _, k := range Kinds() {
 		if _, err := Apply(k, m, [][]serving.Tensor{nil}); err == nil || !strings.Contains(err.Error(), "nothing that "+string(k)+" makes smaller") {
 			t.Errorf("%s: %v", k, err)

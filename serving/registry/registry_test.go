@@ -22,7 +22,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/gorun-ml/gorun/serving/bundle"
-	"github.com/gorun-ml/gorun/serving/onnx"
+	"github.com/gorun-ml/gorun/serving/internal/onnxtest"
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
@@ -63,14 +63,8 @@ func repository(t *testing.T, reference string) *Repository {
 func written(t *testing.T) (dir string) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "7digits-1.5")
-	rows := []onnx.Dim{{Name: "rows"}, {Size: 1}}
 	_, err := bundle.Write(dir, bundle.Version{
-		Model: &onnx.Model{
-			Name:    "m",
-			Inputs:  []onnx.Value{{Name: "x", Type: onnx.Float32, Shape: rows}},
-			Outputs: []onnx.Value{{Name: "y", Type: onnx.Float32, Shape: rows}},
-			Nodes:   []onnx.Node{{Op: "Identity", Name: "same", In: []string{"x"}, Out: []string{"y"}}},
-		},
+		Model:      onnxtest.Elementwise("Identity", 1),
 		Provenance: map[string]string{bundle.Revision: "7f76760"},
 	})
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/serving/bundle"
-	"github.com/gorun-ml/gorun/serving/onnx"
+	"github.com/gorun-ml/gorun/serving/internal/onnxtest"
 )
 
 // signed is a bundle that the key has signed, and the key.
@@ -31,13 +31,7 @@ func signed(t *testing.T) (dir string, key *ecdsa.PrivateKey) {
 // add adds a version, that answers with its input.
 func add(t *testing.T, dir string) {
 	t.Helper()
-	rows := []onnx.Dim{{Name: "rows"}, {Size: 1}}
-	_, err := bundle.Write(dir, bundle.Version{Model: &onnx.Model{
-		Name:    "m",
-		Inputs:  []onnx.Value{{Name: "x", Type: onnx.Float32, Shape: rows}},
-		Outputs: []onnx.Value{{Name: "y", Type: onnx.Float32, Shape: rows}},
-		Nodes:   []onnx.Node{{Op: "Identity", Name: "same", In: []string{"x"}, Out: []string{"y"}}},
-	}})
+	_, err := bundle.Write(dir, bundle.Version{Model: onnxtest.Elementwise("Identity", 1)})
 	if err != nil {
 		t.Fatal(err)
 	}

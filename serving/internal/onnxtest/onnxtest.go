@@ -1,7 +1,10 @@
 // Package onnxtest builds small ONNX models for tests.
 package onnxtest
 
-import "github.com/gorun-ml/gorun/serving/onnx"
+import (
+	"github.com/gorun-ml/gorun/internal/formats/onnxbuild"
+	"github.com/gorun-ml/gorun/serving/onnx"
+)
 
 // Elementwise returns a model that computes y = op(x, constants...). x and y are float32, (rows, width).
 func Elementwise(op string, width int, constants ...onnx.Tensor) *onnx.Model {
@@ -9,11 +12,12 @@ func Elementwise(op string, width int, constants ...onnx.Tensor) *onnx.Model {
 	for _, c := range constants {
 		in = append(in, c.Name)
 	}
-	return &onnx.Model{
+	m := &onnx.Model{
 		Name:    "m",
 		Inputs:  []onnx.Value{{Name: "x", Type: onnx.Float32, Shape: shape}},
 		Outputs: []onnx.Value{{Name: "y", Type: onnx.Float32, Shape: shape}},
 		Tensors: constants,
-		Nodes:   []onnx.Node{{Op: op, Name: "op", In: in, Out: []string{"y"}}},
 	}
+	onnxbuild.Into(&m.Nodes).Named("op").Add(op, "y", in)
+	return m
 }

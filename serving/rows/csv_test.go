@@ -16,3 +16,10 @@ func TestParsesWhatFilesBeginWith(t *testing.T) {
 		}
 	}
 }
+
+func TestCSVWritesNonFiniteHalves(t *testing.T) {
+	y := serving.Tensor{Type: serving.FP16, Shape: []int{1, 3}, Data: []byte{0, 0x3c, 0, 0x7e, 0, 0xfc}}
+	if got, err := AppendCSV(nil, []serving.Tensor{y}, 0); err != nil || string(got) != "1,NaN,-Inf\n" {
+		t.Errorf("%q, %v, want 1,NaN,-Inf", got, err)
+	}
+}

@@ -3,6 +3,7 @@ package queue
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/internal/perrow"
@@ -11,6 +12,24 @@ import (
 // responseCopies is the memory that a response takes, as a multiple of the size of its tensors. JSON takes three times as
 // much as float32, and its buffer is copied as it grows.
 const responseCopies = 8
+
+// checkAnswerSize refuses a request of many rows whose answer won't fit into memory, at the cost of computing one row.
+// It skips models with small outputs.
+func (q *Queue) checkAnswerSize(ctx context.Context, in []serving.Tensor, rows int) error {
+	large := func(s serving.Spec) bool { return slices.Contains(s.Shape[1:], serving.Open) || s.Row() > 1024 }
+	if q.alone || rows < 32 || !q.inputs[0].Batched() || !slices.ContainsFunc(q.outputs, large) {
+		return nil
+	}
+	first := make([]serving.Tensor, len(in))
+	for i := range in {
+		first[i] = in[i].Part(0, 1)
+	}
+	out, err := q.run(ctx, first, 1)
+	if err != nil {
+		return err
+	}
+	return perrow.CheckMemory(out, responseCopies*float64(rows))
+}
 
 // inParts splits a request that exceeds the batch size and runs the parts in sequence, so that other requests can
 // run in between.
@@ -27,9 +46,6 @@ func (q *Queue) inParts(ctx context.Context, in []serving.Tensor, rows int) (out
 			part[i] = in[i].Part(at, at+n)
 		}
 		answer, err := q.run(ctx, part, n)
-		if err == nil && out == nil {
-			err = perrow.CheckMemory(answer, responseCopies*float64(rows)/float64(n))
-		}
 		if err == nil {
 			out, err = perrow.Append(out, answer, rows)
 		}

@@ -89,10 +89,14 @@ func (q *Queue) Run(ctx context.Context, given []serving.Tensor) ([]serving.Tens
 	if err != nil {
 		return nil, &serving.BadRequest{Err: err}
 	}
-	if rows > q.most && q.inputs[0].Batched() {
-		return q.inParts(ctx, in, rows)
+	if err := q.checkAnswerSize(ctx, in, rows); err != nil {
+		return nil, err
 	}
-	out, err := q.run(ctx, in, rows)
+	run := q.run
+	if rows > q.most && q.inputs[0].Batched() {
+		run = q.inParts
+	}
+	out, err := run(ctx, in, rows)
 	if err == nil {
 		err = perrow.CheckMemory(out, responseCopies)
 	}

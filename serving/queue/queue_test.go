@@ -222,18 +222,22 @@ func TestALargeRequestIsComputedInParts(t *testing.T) {
 // inflater answers each row with 8 MiB.
 type inflater struct{ reverser }
 
+func (*inflater) Outputs() []serving.Spec {
+	return []serving.Spec{{Name: "y", Type: serving.UINT8, Shape: []int{serving.Open, serving.Open}}}
+}
+
 func (m *inflater) Run(in []serving.Tensor) ([]serving.Tensor, error) {
 	rows := in[0].Rows()
 	m.rows = append(m.rows, rows)
 	return []serving.Tensor{{Name: "y", Type: serving.UINT8, Shape: []int{rows, 8 << 20}, Data: make([]byte, rows<<23)}}, nil
 }
 
-func TestAnswerBeyondMemoryIsRefusedAfterOneBatch(t *testing.T) {
+func TestAnswerBeyondMemoryIsRefusedAfterOneRow(t *testing.T) {
 	m := &inflater{}
-	q := New([]serving.Model{m}, 1, 16, nil)
+	q := New([]serving.Model{m}, 4, 16, nil)
 	defer q.Close()
 	_, err := q.Run(t.Context(), rows(make([]byte, 3<<21)...)) // 16 TiB
-	if !errors.As(err, new(*serving.BadRequest)) || len(m.rows) != 1 {
-		t.Errorf("%v after %d batches, want a refusal after one", err, len(m.rows))
+	if !errors.As(err, new(*serving.BadRequest)) || !slices.Equal(m.rows, []int{1}) {
+		t.Errorf("%v after batches of %v rows, want a refusal after one row", err, m.rows)
 	}
 }

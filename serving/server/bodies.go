@@ -16,6 +16,29 @@ type bodies struct {
 	each int64 // limit on one request after decompression, in bytes
 	held atomic.Int64
 	free sync.Pool // of *[]byte
+
+	fitted sync.Once
+	cause  string // the end of the message for a large body, if memory has lowered the limit
+}
+
+// requestGrowth is the memory that a request can take, as a multiple of its body. Two bytes of JSON become an 8-byte
+// element, which is copied once, and the garbage collector lags behind.
+const requestGrowth = 16
+
+// fitBodies lowers the limits on request bodies to what the given memory allows. Only its first call has an effect,
+// which must come after the models are loaded and before the first request.
+func (s *Server) fitBodies(memory int64, limit string) {
+	b := &s.bodies
+	b.fitted.Do(func() {
+		most := max(memory/requestGrowth, 2*maxPooled)
+		if most >= b.most {
+			return
+		}
+		b.most = most
+		if each := most / 4 * 3; each < b.each { // a buffer grows by a quarter at a time
+			b.each, s.config.Body, b.cause = each, each, ", because of the memory that "+limit+" leaves"
+		}
+	})
 }
 
 const (
@@ -87,7 +110,7 @@ func (b *bodies) readUpTo(r *http.Request, each int64) (body []byte, give func()
 			return body, func() { done(); release() }, nil
 		}
 		if large := (*http.MaxBytesError)(nil); errors.As(err, &large) {
-			err = fmt.Errorf("%w: at most %d bytes are allowed", err, large.Limit)
+			err = fmt.Errorf("%w: at most %d bytes are allowed%s", err, large.Limit, b.cause)
 		}
 		if err != nil {
 			give()

@@ -4,11 +4,13 @@ import (
 	"bufio"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"math"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"runtime"
 	"strings"
 	"testing"
@@ -241,4 +243,24 @@ func TestMessagesUnderWayAreBounded(t *testing.T) {
 		t.Errorf("%d bytes are held when all connections have ended", held)
 	}
 	models.Close()
+}
+
+func TestBodyLimitsFollowMemory(t *testing.T) {
+	s := New(new(repository.Repository), Config{})
+	s.fitBodies(64<<20, "the cgroup's limit")
+	post := func(bytes int) (give func(), err error) {
+		_, give, err = s.bodies.read(httptest.NewRequest(http.MethodPost, "/", strings.NewReader(strings.Repeat("0", bytes))))
+		return give, err
+	}
+	if _, err := post(3<<20 + 1); err == nil || !strings.Contains(err.Error(), "because of the memory that the cgroup's limit leaves") {
+		t.Errorf("a body above the limit: %v", err)
+	}
+	give, err := post(3 << 20)
+	if err != nil {
+		t.Fatalf("a body at the limit: %v", err)
+	}
+	defer give()
+	if _, err := post(3 << 20); !errors.Is(err, errBodies) {
+		t.Errorf("a second one at once: %v, want %v", err, errBodies)
+	}
 }

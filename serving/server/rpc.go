@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	grpcstatus "google.golang.org/grpc/status"
 
+	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/rpc"
 	pb "github.com/gorun-ml/gorun/serving/rpc/inferencepb"
@@ -34,6 +35,7 @@ const (
 
 // ServeRPC serves gRPC on l until ctx is done, and then shuts down gracefully in the same way as [Server.Serve].
 func (s *Server) ServeRPC(ctx context.Context, l net.Listener, grace time.Duration) error {
+	s.fitBodies(ram.Usable())
 	clients := newConnLimiter(l, s.config.Connections)
 	in := &intake{Listener: clients, bodies: &s.bodies, ended: s.metrics.answeredRPC, packed: inflater{bodies: &s.bodies, most: s.config.Body}}
 	codec := rpc.NewCodec()

@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/access"
 	"github.com/gorun-ml/gorun/serving/audit"
@@ -163,6 +164,7 @@ const responseTime = 10 * time.Second
 // redirect traffic before any request fails. Then it stops accepting connections, and waits up to grace for
 // connected clients and requests in flight to finish.
 func (s *Server) Serve(ctx context.Context, l net.Listener, grace time.Duration) error {
+	s.fitBodies(ram.Usable())
 	h := &http.Server{
 		Handler: s.Handler(), ReadHeaderTimeout: s.config.Header, ReadTimeout: s.config.Time,
 		WriteTimeout: s.config.Time + responseTime, IdleTimeout: 2 * time.Minute,

@@ -20,9 +20,9 @@ func (e *ShortageError) Error() string {
 	return fmt.Sprintf("needs %v of memory, but %s leaves %v", e.Need, e.Limit, e.Free)
 }
 
-// usable returns how many more bytes the process may allocate now, and names the limiting factor. A quarter of the
+// Usable returns how many more bytes the process may allocate now, and names the limiting factor. A quarter of the
 // free memory is held back for the small allocations that nobody checks.
-func usable() (bytes int64, limit string) {
+func Usable() (bytes int64, limit string) {
 	bytes = math.MaxInt64
 	if free := hostFree(); free > 0 {
 		bytes, limit = int64(free), "the host"

@@ -28,7 +28,7 @@ type pool struct {
 	fresh    int64 // the part of lent that is in fresh blocks
 }
 
-var working = newPool(usable)
+var working = newPool(Usable)
 
 func newPool(usable func() (int64, string)) *pool {
 	p := &pool{usable: usable}

@@ -61,7 +61,7 @@ func CheckMemory(out []serving.Tensor, times float64) error {
 		bytes += len(t.Data)
 	}
 	if err := ram.Check(int64(times * float64(bytes))); err != nil {
-		return &serving.BadRequest{Err: fmt.Errorf("the answer %v: use fewer rows at a time", err)}
+		return &serving.BadRequest{Err: fmt.Errorf("holding and encoding the answer %v: use fewer rows at a time", err)}
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/onnx/onnxpb"
 )
 
 // A Model is an ONNX graph with its metadata.
@@ -21,6 +22,8 @@ type Model struct {
 	Outputs  []Value
 	Nodes    []Node // in topological order
 	Tensors  []Tensor
+
+	declared map[string]*onnxpb.TypeProto // parsed types that a Value cannot express: sequences, maps, unknown ranks
 }
 
 // A Set identifies an operator set by domain and version. The default ONNX domain is "".

@@ -52,6 +52,26 @@ func TestModelsComeBackAsTheyWere(t *testing.T) {
 	}
 }
 
+func TestMarshalKeepsDeclaredTypes(t *testing.T) {
+	for name, encoded := range map[string]string{
+		"sequence of maps":  "\x22\x0c\x0a\x0a\x2a\x08\x08\x07\x12\x04\x0a\x02\x08\x01",
+		"unknown rank":      "\x0a\x02\x08\x01",
+		"unnamed dimension": "\x0a\x06\x08\x01\x12\x02\x0a\x00",
+	} {
+		want, got := &onnxpb.TypeProto{}, &onnxpb.ModelProto{}
+		bad := proto.Unmarshal([]byte(encoded), want)
+		values := []*onnxpb.ValueInfoProto{{Name: proto.String("x"), Type: want}}
+		file, _ := proto.Marshal(&onnxpb.ModelProto{Graph: &onnxpb.GraphProto{Input: values, Output: values}})
+		m, err := Parse(file)
+		if err != nil || bad != nil {
+			t.Fatal(err, bad)
+		}
+		if file, err = m.Marshal(); err != nil || proto.Unmarshal(file, got) != nil || !proto.Equal(got.Graph.Output[0].Type, want) {
+			t.Errorf("%s: wrote %v (%v), want the type %v", name, got, err, want)
+		}
+	}
+}
+
 func TestCheckNamesWhatIsWrong(t *testing.T) {
 	for want, breakIt := range map[string]func(*Model){
 		"needs z, which no earlier node produces":            func(m *Model) { m.Nodes[0], m.Nodes[1] = m.Nodes[1], m.Nodes[0] },

@@ -73,11 +73,11 @@ func (m *Model) readGraph(g *onnxpb.GraphProto) error {
 	}
 	for _, v := range g.GetInput() {
 		if !weights[v.GetName()] { // older exporters also declare weights as inputs
-			m.Inputs = append(m.Inputs, readValue(v))
+			m.Inputs = append(m.Inputs, m.readValue(v))
 		}
 	}
 	for _, v := range g.GetOutput() {
-		m.Outputs = append(m.Outputs, readValue(v))
+		m.Outputs = append(m.Outputs, m.readValue(v))
 	}
 	for i, n := range g.GetNode() {
 		node := Node{Op: n.GetOpType(), Name: n.GetName(), In: n.GetInput(), Out: n.GetOutput()}
@@ -146,7 +146,13 @@ func readTensor(t *onnxpb.TensorProto) (Tensor, error) {
 	return out, out.check()
 }
 
-func readValue(v *onnxpb.ValueInfoProto) Value {
+func (m *Model) readValue(v *onnxpb.ValueInfoProto) Value {
+	if v.GetType().GetTensorType().GetShape() == nil {
+		if m.declared == nil {
+			m.declared = map[string]*onnxpb.TypeProto{}
+		}
+		m.declared[v.GetName()] = v.GetType()
+	}
 	out := Value{Name: v.GetName(), Type: Type(v.GetType().GetTensorType().GetElemType())}
 	for _, d := range v.GetType().GetTensorType().GetShape().GetDim() {
 		dim := Dim{Size: int(d.GetDimValue()), Name: d.GetDimParam()}

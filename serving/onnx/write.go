@@ -47,10 +47,10 @@ func (m *Model) writeGraph() (*onnxpb.GraphProto, error) {
 		g.Initializer = append(g.Initializer, writeTensor(t))
 	}
 	for _, v := range m.Inputs {
-		g.Input = append(g.Input, writeValue(v))
+		g.Input = append(g.Input, m.writeValue(v))
 	}
 	for _, v := range m.Outputs {
-		g.Output = append(g.Output, writeValue(v))
+		g.Output = append(g.Output, m.writeValue(v))
 	}
 	for _, n := range m.Nodes {
 		node := &onnxpb.NodeProto{Input: n.In, Output: n.Out, Name: proto.String(n.Name), OpType: proto.String(n.Op)}
@@ -86,11 +86,16 @@ func writeTensor(t Tensor) *onnxpb.TensorProto {
 	return p
 }
 
-func writeValue(v Value) *onnxpb.ValueInfoProto {
+func (m *Model) writeValue(v Value) *onnxpb.ValueInfoProto {
+	if t, ok := m.declared[v.Name]; ok && v.Shape == nil && v.Type == Type(t.GetTensorType().GetElemType()) {
+		return &onnxpb.ValueInfoProto{Name: proto.String(v.Name), Type: t}
+	}
 	shape := &onnxpb.TensorShapeProto{}
 	for _, d := range v.Shape {
 		dim := &onnxpb.TensorShapeProto_Dimension{Value: &onnxpb.TensorShapeProto_Dimension_DimValue{DimValue: int64(d.Size)}}
-		if d.Name != "" {
+		if d.Name == "?" { // dimensions of one name must be equal
+			dim.Value = nil
+		} else if d.Name != "" {
 			dim.Value = &onnxpb.TensorShapeProto_Dimension_DimParam{DimParam: d.Name}
 		}
 		shape.Dim = append(shape.Dim, dim)

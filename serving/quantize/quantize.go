@@ -44,9 +44,11 @@ func Parse(name string) (Kind, error) {
 
 // Apply returns a quantized variant of m, without modifying m. Static requires batches of calibration samples.
 func Apply(k Kind, m *onnx.Model, samples [][]serving.Tensor) (*onnx.Model, error) {
-	e := &editor{from: m, to: &onnx.Model{
-		Name: m.Name, Producer: m.Producer, Version: m.Version, Metadata: m.Metadata, Inputs: m.Inputs, Outputs: m.Outputs,
-	}}
+	e := &editor{from: m, to: new(*m)}
+	e.to.Nodes, e.to.Tensors, e.to.Sets = nil, nil, slices.Clone(m.Sets)
+	if i := slices.IndexFunc(m.Sets, func(s onnx.Set) bool { return s.Domain == "" }); i >= 0 {
+		e.to.Sets[i].Version = max(m.Sets[i].Version, leastOperatorSet[k])
+	}
 	switch k {
 	case Float16:
 		e.float16()
@@ -65,6 +67,9 @@ func Apply(k Kind, m *onnx.Model, samples [][]serving.Tensor) (*onnx.Model, erro
 	}
 	return e.to, e.to.Check()
 }
+
+// leastOperatorSet holds the first operator set that has the operators that a method inserts.
+var leastOperatorSet = map[Kind]int{Dynamic: 11, Static: 13}
 
 // minElements is the minimum number of elements in a weight tensor for it to be quantized.
 const minElements = 64

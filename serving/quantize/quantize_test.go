@@ -98,6 +98,20 @@ func answers(t *testing.T, m *onnx.Model, in []serving.Tensor) []float32 {
 	return numeric.Decode[float32](out[0].Data)
 }
 
+func TestVariantsKeepOperatorSets(t *testing.T) {
+	m := network(t)
+	m.Sets = []onnx.Set{{Domain: "ai.onnx.ml", Version: 1}, {Version: 10}}
+	for kind, version := range map[Kind]int{Float16: 10, Dynamic: 11, Static: 13} {
+		small, err := Apply(kind, m, [][]serving.Tensor{images(2, 1)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if want := []onnx.Set{m.Sets[0], {Version: version}}; !slices.Equal(small.Sets, want) {
+			t.Errorf("%s: operator sets %v, want %v", kind, small.Sets, want)
+		}
+	}
+}
+
 // What is asked is among the samples: nothing is beyond the ranges of int8-static.
 func TestVariantsAnswerNearlyTheSame(t *testing.T) {
 	m := network(t)

@@ -39,7 +39,7 @@ func mayBeTotals(fields []string) (at int, may bool) {
 		if _, number := amount(field); number || Missing(field) {
 			continue
 		}
-		if has, _ := TotalLabel(field); !has || at >= 0 {
+		if has, _ := TotalLabel(field); !has && field != MarginsLabel || at >= 0 {
 			return -1, false
 		}
 		at = k
@@ -54,12 +54,15 @@ type Totals struct {
 	label    int  // column of the last row's label, or -1
 	repeated bool // an earlier row has the same label
 	columns  []columnSum
+	keys     keyOrder // of the label's column
 }
 
 type columnSum struct {
 	first, rest          float64 // the first number may be the column's name, such as a year
 	magnitude, largest   float64 // sum and maximum of the absolute values; largest excludes first
 	numbers, texts, gaps int     // numbers counts those that are not 0
+	zeros                int
+	low, high            float64 // range of the numbers
 }
 
 // NewTotals returns a Totals that tests the given last row of a table, or nil if that cannot be a totals row.
@@ -76,13 +79,24 @@ func (t *Totals) Add(fields []string) {
 	for k, field := range fields[:min(len(fields), len(t.columns))] {
 		c := &t.columns[k]
 		field = strings.TrimSpace(field)
-		switch v, ok := amount(field); {
+		v, ok := amount(field)
+		if k == t.label {
+			t.keys.add(field)
+		}
+		if ok && c.numbers+c.zeros == 0 {
+			c.low, c.high = v, v
+		} else if ok {
+			c.low, c.high = min(c.low, v), max(c.high, v)
+		}
+		switch {
 		case field == "":
 			c.gaps++
 		case !ok:
 			c.texts++
 			t.repeated = t.repeated || k == t.label && strings.EqualFold(field, strings.TrimSpace(t.last[k]))
-		case v != 0:
+		case v == 0:
+			c.zeros++
+		default:
 			c.numbers++
 			if c.numbers == 1 && c.texts == 0 {
 				c.first = v
@@ -96,7 +110,8 @@ func (t *Totals) Add(fields []string) {
 
 // Found reports whether the last row is a totals row instead of data. If it has a label, no earlier row may have the
 // same. One cell must then equal the sum of its column or, if the label is just a word like Total, be empty in a
-// text column that all other rows fill. Without a label, every number must equal the sum of its column.
+// text column that all other rows fill. Without a label, every number must equal the sum of its column. The
+// margins of a pivot table are totals too.
 func (t *Totals) Found() bool {
 	if t.label < 0 {
 		return t.allSums()
@@ -113,7 +128,7 @@ func (t *Totals) Found() bool {
 			return !t.repeated
 		}
 	}
-	return false
+	return !t.repeated && (exact || strings.TrimSpace(t.last[t.label]) == MarginsLabel) && t.isMargins()
 }
 
 func (c columnSum) sumsTo(v, tolerance float64) bool {

@@ -40,12 +40,12 @@ func encoded(t *testing.T, book *excelize.File) string {
 	return file.String()
 }
 
-// rawBook returns a workbook with one sheet, from the XML of its rows and of its shared strings.
-func rawBook(t *testing.T, rows, shared string) string {
+// rawBook returns a workbook with one sheet, from the XML of its rows, its shared strings and its settings.
+func rawBook(t *testing.T, rows, shared string, settings ...string) string {
 	var file bytes.Buffer
 	z := zip.NewWriter(&file)
 	for name, content := range map[string]string{
-		"xl/workbook.xml":            `<workbook xmlns:r="r"><sheets><sheet name="a" r:id="one"/></sheets></workbook>`,
+		"xl/workbook.xml":            `<workbook xmlns:r="r"><sheets><sheet name="a" r:id="one"/></sheets>` + strings.Join(settings, "") + "</workbook>",
 		"xl/_rels/workbook.xml.rels": `<Relationships><Relationship Id="one" Type="t/worksheet" Target="/xl/Sheet.xml"/></Relationships>`,
 		"xl/sharedStrings.xml":       "<sst>" + shared + "</sst>",
 		"xl/sheet.xml":               `<x:worksheet xmlns:x="x"><x:sheetData>` + rows + "</x:sheetData></x:worksheet>",
@@ -77,6 +77,45 @@ func TestSheetXML(t *testing.T) {
 	} {
 		if got := readBook(t, rawBook(t, header+rows, shared), Options{}); !strings.HasPrefix(got, want) {
 			t.Errorf("%s: %s, want %s", rows, got, want)
+		}
+	}
+}
+
+func TestPlaceholderResults(t *testing.T) {
+	const (
+		recalculate = `<calcPr fullCalcOnLoad="1"/>`
+		header      = `<row><c t="str"><v>x</v></c><c t="str"><v>y</v></c></row>`
+		one, two    = `<c><v>1</v></c>`, `<c><f>1+1</f><v>2</v></c>`
+		zero, sum   = `<c><f>1-1</f><v>0</v></c>`, `<c><f>SUM(A2:A3)</f><v>0</v></c>`
+	)
+	for _, c := range []struct {
+		rows           []string
+		settings, want string
+	}{
+		{[]string{one + zero, one + zero}, recalculate, "cell B2 has a formula without a result: open the workbook in a spreadsheet, recalculate it and save it"},
+		{[]string{one + zero, one + zero}, "", "{x:1,y:0} {x:1,y:0}"},
+		{[]string{one + zero, one + two}, recalculate, "{x:1,y:0} {x:1,y:2}"},
+		{[]string{one + one, one + one, sum}, recalculate, "{x:1,y:1} {x:1,y:1} row 4 is skipped as totals"},
+		{[]string{two + zero}, recalculate, "{x:2,y:0} cell B2 and all other formulas in its column have the result 0, which may be a placeholder: " + recalculateAdvice},
+	} {
+		rows := header + "<row>" + strings.Join(c.rows, "</row><row>") + "</row>"
+		if got := readBook(t, rawBook(t, rows, "", c.settings), Options{}); got != c.want {
+			t.Errorf("%s with %q: %s\nwant %s", c.rows, c.settings, got, c.want)
+		}
+	}
+}
+
+func TestHiddenSheetsAreSkipped(t *testing.T) {
+	for _, veryHidden := range []bool{false, true} {
+		for want, rows := range map[string][][]any{`{x:1} the hidden sheet "Lists" is skipped`: {{"x"}, {1}}, "{code:7}": nil} {
+			book := sheetOf(t, rows)
+			_, err := book.NewSheet("Lists")
+			if err := errors.Join(err, book.SetSheetCol("Lists", "A1", &[]any{"code", 7}), book.SetSheetVisible("Lists", false, veryHidden)); err != nil {
+				t.Fatal(err)
+			}
+			if got := readBook(t, encoded(t, book), Options{}); got != want {
+				t.Errorf("very hidden: %t: %s, want %s", veryHidden, got, want)
+			}
 		}
 	}
 }
@@ -151,6 +190,9 @@ func TestTitlesAndTotalsAreSkipped(t *testing.T) {
 		{below: [][]any{{"East", "=SUM(B2:B4)"}, {"Kiel", 7, 8}}, want: data + "{town:Kiel,x:7,y:8} row 5 is skipped as totals"},
 		{below: [][]any{{"Total", 6, 15}, {"Average", 2, 5}}, want: data + "rows 5, 6 are skipped as totals"},
 		{below: [][]any{{"Mean:", 2, 5}, {"Sum:", 6, 15}}, want: data + "rows 5, 6 are skipped as totals"},
+		{below: [][]any{{"All", 6, 15}}, want: data + "row 5 is skipped as totals"},
+		{below: [][]any{{"All", 2, 5}}, want: data + "row 5 is skipped as totals"},
+		{below: [][]any{{"All", 7, 9}}, want: data + `{town:All,x:7,y:9} row 5 is read as data, although it has the label "All"`},
 		{below: [][]any{{"Max", 7, 9}}, want: data + "{town:Max,x:7,y:9}"},
 		{below: [][]any{{"Max", 7, 9}, {"Total", 13, 24}}, want: data + "{town:Max,x:7,y:9} row 6 is skipped as totals"},
 		{below: [][]any{{nil, 6, 9}}, want: data + "{town:null,x:6,y:9}"},

@@ -130,7 +130,7 @@ func (t *sheetTable) isStatistic(i int) bool {
 func (t *sheetTable) noteLabels() {
 	for i := t.first; i < len(t.rows); i++ {
 		if label := t.label(i); len(t.rows[i]) > 1 && strings.Count(label, " ") < 3 {
-			if has, _ := text.TotalLabel(label); has {
+			if has, _ := text.TotalLabel(label); has || label == text.MarginsLabel && i == len(t.rows)-1 {
 				t.note("row %d is read as data, although it has the label %.40q: remove it if it holds totals", i+1, label)
 				return
 			}

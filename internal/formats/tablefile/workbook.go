@@ -25,7 +25,9 @@ type workbook struct {
 	budget   *budget
 	names    []string // of the sheets
 	parts    []string // the part of each sheet
+	hidden   []bool   // whether each sheet is hidden
 	from1904 bool
+	stale    bool // it asks to be recalculated when it is opened
 	styles   []style
 	texts    []string // the shared strings, followed by the strings of the cells that were read
 	shared   int      // number of shared strings
@@ -51,9 +53,13 @@ func openWorkbook(z *zip.Reader) (w *workbook, err error) {
 		Properties struct {
 			Date1904 bool `xml:"date1904,attr"`
 		} `xml:"workbookPr"`
+		Calculation struct {
+			OnLoad bool `xml:"fullCalcOnLoad,attr"`
+		} `xml:"calcPr"`
 		Sheets []struct {
-			Name string `xml:"name,attr"`
-			ID   string `xml:"id,attr"`
+			State string `xml:"state,attr"`
+			Name  string `xml:"name,attr"`
+			ID    string `xml:"id,attr"`
 		} `xml:"sheets>sheet"`
 	}
 	var links struct {
@@ -75,9 +81,10 @@ func openWorkbook(z *zip.Reader) (w *workbook, err error) {
 		}
 		parts[link.ID], parts["/"+path.Base(link.Type)] = part, part
 	}
-	w.from1904 = book.Properties.Date1904
+	w.from1904, w.stale = book.Properties.Date1904, book.Calculation.OnLoad
 	for _, s := range book.Sheets {
 		w.names, w.parts = append(w.names, s.Name), append(w.parts, parts[s.ID])
+		w.hidden = append(w.hidden, s.State == "hidden" || s.State == "veryHidden")
 	}
 	if part := parts["/styles"]; w.find(part) != nil {
 		err = w.readStyles(part)
@@ -185,13 +192,14 @@ func unescapeCell(s string) string {
 	})
 }
 
-// choose returns the part of the sheet that f names, or of the only sheet with values; "" if none has any.
-func (w *workbook) choose(f File) (part string, err error) {
+// choose returns the part of the sheet that f names, or of the only sheet with values; "" if none has any. Hidden
+// sheets count only if no visible sheet has values. Otherwise those with values are returned as skipped.
+func (w *workbook) choose(f File) (part string, skipped []string, err error) {
 	if f.Sheet != "" {
 		if k := text.Find(w.names, f.Sheet); k >= 0 {
-			return w.parts[k], nil
+			return w.parts[k], nil, nil
 		}
-		return "", fmt.Errorf("has no sheet %q, only %q", f.Sheet, w.names)
+		return "", nil, fmt.Errorf("has no sheet %q, only %q", f.Sheet, w.names)
 	}
 	var filled []string
 	for k, name := range w.names {
@@ -200,14 +208,24 @@ func (w *workbook) choose(f File) (part string, err error) {
 		}
 		s, err := w.readSheet(w.parts[k], true)
 		if err != nil {
-			return "", err
+			return "", nil, err
 		}
-		if slices.ContainsFunc(s.rows, row.hasValue) {
-			filled, part = append(filled, name), w.parts[k]
+		switch {
+		case !slices.ContainsFunc(s.rows, row.hasValue):
+		case w.hidden[k]:
+			skipped = append(skipped, name)
+		default:
+			filled = append(filled, name)
 		}
 	}
-	if len(filled) > 1 {
-		return "", fmt.Errorf("has %d sheets with values, %q: name one, as in %q", len(filled), filled, f.Name+"#"+filled[0])
+	if filled == nil {
+		filled, skipped = skipped, nil
 	}
-	return part, nil
+	switch len(filled) {
+	case 0:
+		return "", nil, nil
+	case 1:
+		return w.parts[slices.Index(w.names, filled[0])], skipped, nil
+	}
+	return "", nil, fmt.Errorf("has %d sheets with values, %q: name one, as in %q", len(filled), filled, f.Name+"#"+filled[0])
 }

@@ -38,9 +38,12 @@ func (r *Reader) readWorkbook() (*sheetTable, error) {
 		return nil, err
 	}
 	t := &sheetTable{sheet: &sheet{}, skipped: map[int]bool{}, empty: r.options.Empty != text.SkipEmpty, starts: []int64{0}}
-	part, err := w.choose(r.File)
+	part, hidden, err := w.choose(r.File)
 	if err != nil || part == "" {
 		return t, err
+	}
+	for _, name := range hidden {
+		t.note("the hidden sheet %q is skipped", name)
 	}
 	if t.sheet, err = w.readSheet(part, false); err != nil {
 		return nil, err
@@ -66,16 +69,6 @@ func (r *Reader) readWorkbook() (*sheetTable, error) {
 
 func (t *sheetTable) note(format string, args ...any) {
 	t.notes = append(t.notes, fmt.Sprintf(format, args...))
-}
-
-// checkComputed returns an error if a formula in the rows [from, to) has no stored result.
-func (t *sheetTable) checkComputed(from, to int) error {
-	for i := from; i < to; i++ {
-		if k := slices.IndexFunc(t.rows[i], func(c cell) bool { return c.kind == uncomputedCell }); k >= 0 {
-			return fmt.Errorf("cell %s has a formula without a result: open the workbook in a spreadsheet and save it", cellName(int(t.rows[i][k].column), i))
-		}
-	}
-	return nil
 }
 
 // sample returns up to n rows from row first on, as text.

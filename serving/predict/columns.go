@@ -146,6 +146,9 @@ func (s *parquetCells) chooseTyped(found []int) error {
 			if c.at, c.shape, k = index, layout.Shape, k+e.Width-1; c.shape == nil {
 				c.shape = []int{e.Width}
 			}
+			if (serving.Spec{Shape: append([]int{1}, c.shape...)}).Row() != e.Width {
+				return fmt.Errorf("has rows of shape %v with %d values each", c.shape, e.Width)
+			}
 			if _, err := rowinput.Fit(input, c.shape); err != nil {
 				return err
 			}

@@ -110,7 +110,7 @@ func TestKeptColumnsAreNoInput(t *testing.T) {
 	for text, want := range map[string]string{
 		"label,a,b\nx,1,2\n": "label,y.0,y.1\nx,2,4\n",
 		"label,x,y\nx,1,2\n": "label,y.0,y.1\nx,2,4\n",
-		"label,a\n7,1\n":     "has 1 columns besides its index and kept columns, a row of the model's input x has 2 values",
+		"label,a\n7,1\n":     "has 1 columns besides its index, label and kept columns, a row of the model's input x has 2 values",
 	} {
 		output := filepath.Join(t.TempDir(), "out.csv")
 		err := answer(predict.Request{Bundle: dir, Input: file(t, "in.csv", text), Output: output, Batch: 1, Keep: []string{"label"}})

@@ -13,7 +13,11 @@ import (
 
 // adoptInputs sets the plan up to read its input for a model that is not from gorun learn.
 func (p *Plan) adoptInputs(specs []serving.Spec) (err error) {
-	p.reader, err = rowinput.New(specs, rowinput.Options{Columns: p.trained, Missing: p.Missing, Complete: true})
+	o := rowinput.Options{Columns: p.trained, Missing: p.Missing, Complete: !p.testSet}
+	if p.Bundle != "" { // only a batch job has the flag
+		o.Remedy = ", or set a replacement with --missing"
+	}
+	p.reader, err = rowinput.New(specs, o)
 	if err != nil || len(p.Columns) == 0 {
 		return err
 	}
@@ -77,10 +81,10 @@ func (p *Plan) bind() ([]int, error) {
 	return at, p.absent(err)
 }
 
-// notPositional returns the kept columns along with all partition keys, and along with only those from outside the
+// notPositional returns the kept and label columns with all partition keys, and with only those from outside the
 // directory that the user named. It omits keys that are also columns of the file.
 func (p *Plan) notPositional() (all, outer []string) {
-	all, outer = slices.Clone(p.Keep), slices.Clone(p.Keep)
+	all, outer = slices.Concat(p.Keep, p.label), slices.Concat(p.Keep, p.label)
 	for _, key := range p.file.Partition {
 		if slices.Contains(p.head.Names[:p.head.Own()], key.Name) || slices.Contains(p.OwnKeys, key.Name) {
 			continue

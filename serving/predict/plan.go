@@ -100,6 +100,8 @@ type Plan struct {
 	Spellings   map[int]text.Spelling `json:"spellings,omitempty"`
 	assumed     []string              // notes on the Spellings that are likely but not certain
 	conventions text.Conventions
+	testSet     bool     // a missing number is NaN
+	label       []string // the label column of a test set, if any
 
 	Verbatim bool     `json:"verbatim,omitempty"` // as in Request
 	Names    []string `json:"names,omitempty"`    // column names for an input without a header
@@ -278,8 +280,8 @@ func plan(r Request, open engine.Opener) (*Plan, error) {
 	}
 	if reading, ok := m.(texts.Engine); ok {
 		err = p.noteTruncation(reading.Reader)
-	} else if first, bad := p.collect(p.cells, 0); bad == nil && rowinput.Flattened(first) != "" { // computing reports errors
-		p.Notes = append(p.Notes, p.Input+": "+rowinput.Flattened(first))
+	} else if first, bad := p.collect(p.cells, 0); bad == nil && rowinput.Warning(first) != "" { // computing reports errors
+		p.Notes = append(p.Notes, p.Input+": "+rowinput.Warning(first))
 	}
 	return p, cmp.Or(err, p.checkKeep())
 }

@@ -17,11 +17,13 @@ import (
 
 // RowsFor is like [Rows], but also applies a bundle's preprocessing, which may name the input columns or tokenize
 // text. It returns the batches and the engine to run them on: m itself or, for text input, a wrapper around m that
-// tokenizes the text.
+// tokenizes the text. A missing number is NaN, and the column prepared.Table.Target is not taken as a feature.
 func RowsFor(path string, columns []string, m serving.Engine, prepared *bundle.Preprocessing) (serving.Engine, [][]serving.Tensor, error) {
-	p := &Plan{Input: path, Columns: columns}
+	p := &Plan{Input: path, Columns: columns, testSet: true}
 	if prepared != nil {
-		p.trained = prepared.Columns
+		if p.trained = prepared.Columns; prepared.Table != nil {
+			p.label = []string{prepared.Table.Target}
+		}
 	}
 	m, err := p.scanFor(m, texts.For(prepared, m.Inputs()))
 	if err != nil {

@@ -47,25 +47,26 @@ func readTable(v *repository.Version, read func(*table) error) (table, error) {
 	}
 	t, err := as(v.Queue.Inputs())
 	if err != nil && v.Texts != nil {
-		if texts, bad := as(v.Texts.Specs()); bad == nil {
-			return texts, nil
+		if texts, bad := as(v.Texts.Specs()); bad == nil || errors.Is(bad, rowinput.ErrText) {
+			return texts, bad
 		}
 	}
 	return t, err
 }
 
 // fromBody returns a function for readTable that parses the rows of a KServe V1 request body, in JSON or CSV.
-func fromBody(body []byte, media string) func(*table) error {
+// header is the parameter of text/csv.
+func fromBody(body []byte, media, header string) func(*table) error {
 	return func(t *table) (err error) {
 		if media == inCSV {
-			t.rows, t.header, err = t.reader.CSV(body)
+			t.rows, t.header, err = rowinput.ReadCSV(t.reader, body, header)
 			return err
 		}
 		list, frame, err := listed(body)
 		if err != nil {
 			return err
 		}
-		if frame && !t.trained {
+		if frame && !t.trained && !rowinput.OneText(t.reader) {
 			if _, _, err := rowinput.BindKeys(t.reader, list[0], nil, true); err != nil {
 				return &rowinput.RowError{Err: err}
 			}
@@ -144,12 +145,12 @@ func (s *Server) askTable(ctx context.Context, q repository.Request, size int, r
 
 // warnings lists the ways in which the request may have been interpreted differently than the client intended.
 func (t table) warnings() (list []string) {
+	if t.rows != nil && rowinput.Warning(t.rows) != "" {
+		list = append(list, rowinput.Warning(t.rows))
+	}
 	if !t.trained {
 		if names := rowinput.Assumed(t.reader); names != nil {
 			list = append(list, fmt.Sprintf("the model has no column names, so it takes the request's columns in this order: %.40q", names[:min(len(names), 20)]))
-		}
-		if t.rows != nil && rowinput.Flattened(t.rows) != "" {
-			list = append(list, rowinput.Flattened(t.rows))
 		}
 		return list
 	}

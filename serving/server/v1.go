@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"mime"
 	"net/http"
 	"slices"
 	"strings"
@@ -80,7 +81,8 @@ func (s *Server) predict(w http.ResponseWriter, r *http.Request, v *repository.V
 		q.id = cmp.Or(idIn(body), q.id)
 	}
 	id := s.returnID(w, q)
-	t, outputs, err := s.predictRows(r.Context(), v.Model, body, asked)
+	_, parameters, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	t, outputs, err := s.predictRows(r.Context(), v.Model, len(body), fromBody(body, asked, strings.ToLower(parameters["header"])))
 	if err != nil {
 		return err
 	}
@@ -108,16 +110,16 @@ func (s *Server) predict(w http.ResponseWriter, r *http.Request, v *repository.V
 	return nil
 }
 
-// predictRows looks up a version of the named model, parses the request body of the given media type, and runs
+// predictRows looks up a version of the named model, parses a request of size bytes with read, and runs
 // inference on its rows.
-func (s *Server) predictRows(ctx context.Context, name string, body []byte, media string) (table, []serving.Tensor, error) {
+func (s *Server) predictRows(ctx context.Context, name string, size int, read func(*table) error) (table, []serving.Tensor, error) {
 	for {
 		v, err := s.models.Lookup(name, "")
 		if err != nil {
 			return table{}, nil, err
 		}
 		infoFrom(ctx).setVersion(v)
-		t, outputs, err := s.askTable(ctx, repository.Request{Model: name, ReadFor: v}, len(body), fromBody(body, media))
+		t, outputs, err := s.askTable(ctx, repository.Request{Model: name, ReadFor: v}, size, read)
 		if err == nil {
 			err = divisible(t.version, outputs, t.rows.Len())
 		}

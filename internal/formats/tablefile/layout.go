@@ -1,19 +1,23 @@
 package tablefile
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/parquet-go/parquet-go"
+
+	"github.com/gorun-ml/gorun/internal/formats/arrowschema"
 )
 
 // A Layout tells how a leaf column of a Parquet file stores its values.
 type Layout struct {
 	Narrow bool  // a float32 holds each value exactly
-	Shape  []int // the axes of each row if the column has lists of lists, and otherwise nil
+	Shape  []int // the axes of each row if the column has tensors or lists of lists, and otherwise nil
 }
 
 // Layout returns the layout of a Parquet file's leaf columns. It reads the used ones that have lists of lists,
@@ -41,6 +45,8 @@ func (r *Reader) Layout(used map[int]bool) (list []Layout, err error) {
 	if err != nil {
 		return nil, err
 	}
+	schema, _ := f.Lookup("ARROW:schema")
+	tensors := arrowschema.Tensors(schema)
 	for k, names := range f.Schema().Columns() {
 		leaf, _ := f.Schema().Lookup(names...)
 		t := leaf.Node.Type()
@@ -52,9 +58,28 @@ func (r *Reader) Layout(used map[int]bool) (list []Layout, err error) {
 			}
 			l.Shape = n.shape
 		}
+		if tensors[k] != "" && used[k] {
+			shape, err := tensorShape(tensors[k])
+			if err != nil {
+				return nil, fmt.Errorf("column %q: %w", names[0], err)
+			}
+			l.Shape = append(l.Shape[:max(len(l.Shape)-1, 0)], shape...) // the innermost list stores the tensor
+		}
 		list = append(list, l)
 	}
 	return list, nil
+}
+
+// tensorShape returns the shape in the metadata of an arrow.fixed_shape_tensor column. The tensors must be row-major.
+func tensorShape(metadata string) ([]int, error) {
+	var t struct{ Shape, Permutation []int }
+	if json.Unmarshal([]byte(metadata), &t) != nil || slices.ContainsFunc(t.Shape, func(d int) bool { return d < 1 }) {
+		return nil, fmt.Errorf("its tensor metadata %.80q has no valid shape", metadata)
+	}
+	if !slices.IsSorted(t.Permutation) {
+		return nil, fmt.Errorf("its tensors are stored as %v with the axis permutation %v: save them in row-major order, as with numpy.ascontiguousarray", t.Shape, t.Permutation)
+	}
+	return t.Shape, nil
 }
 
 // small reports whether the statistics of an integer leaf show that no value exceeds 2²⁴ in magnitude.

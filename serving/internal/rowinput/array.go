@@ -26,7 +26,7 @@ func withoutOnes(shape []int) []int {
 
 // Fit compares the shape of one row with an input's, axis by axis, and returns the shape of the row in the input
 // tensor. Axes of size 1 may be absent, and a row of a fixed size may be flat. So may the input, which then has no
-// axes to compare (see Flattened).
+// axes to compare (see Warning).
 func Fit(s serving.Spec, given []int) ([]int, error) {
 	want := s.Shape[1:]
 	if !variable(s) {
@@ -62,8 +62,8 @@ func SetArray(b *Rows, k int, t serving.Tensor, nulls bool) error {
 	if err != nil {
 		return err
 	}
-	if len(t.Shape) > 1 && b.flattened == "" && len(withoutOnes(t.Shape)) > len(withoutOnes(shape)) {
-		b.flattened = fmt.Sprintf("input %s is flat, so rows of shape %v are read with the last axis varying fastest", spec.Name, t.Shape)
+	if len(t.Shape) > 1 && b.warning == "" && len(withoutOnes(t.Shape)) > len(withoutOnes(shape)) {
+		b.warning = fmt.Sprintf("input %s is flat, so rows of shape %v are read with the last axis varying fastest", spec.Name, t.Shape)
 	}
 	if variable(spec) {
 		if b.shapes[k] != nil && !slices.Equal(shape, b.shapes[k]) {
@@ -103,8 +103,8 @@ func SetArray(b *Rows, k int, t serving.Tensor, nulls bool) error {
 	return nil
 }
 
-// Flattened returns a warning if a row with several axes was given to a flat input, and "" otherwise.
-func Flattened(b *Rows) string { return b.flattened }
+// Warning returns a way in which the rows may have been read differently than intended, or "".
+func Warning(b *Rows) string { return b.warning }
 
 // exactFloat returns the first element of t, if it is a number that a float64 holds exactly.
 func exactFloat(t serving.Tensor) (v float64, ok bool) {
@@ -120,7 +120,10 @@ func (b *Rows) setJSON(k int, value []byte) error {
 	spec := b.reader.inputs[k]
 	oneText := spec.Type == serving.BYTES && spec.Row() == 1
 	if !bytes.HasPrefix(value, []byte("[")) {
-		if variable(spec) || spec.Row() != 1 || !json.Valid(value) || value[0] != 'n' && oneText != (value[0] == '"') {
+		switch {
+		case oneText && !variable(spec) && (!json.Valid(value) || value[0] != 'n' && value[0] != '"'):
+			return fmt.Errorf("%s is %.40s, want a string", spec.Name, value)
+		case variable(spec) || spec.Row() != 1 || !json.Valid(value) || !oneText && value[0] == '"':
 			return fmt.Errorf("%s is %.40s, want an array: each row needs its own brackets", spec.Name, value)
 		}
 		return b.value(b.reader.starts[k], value)

@@ -68,7 +68,7 @@ type WidthError struct {
 func (e *WidthError) Error() string {
 	besides := ""
 	if e.skipped > 0 {
-		besides = " besides its index and kept columns"
+		besides = " besides its index, label and kept columns"
 	}
 	return fmt.Sprintf("has %d columns%s, a row of the model's input %s has %d values", e.Columns, besides, e.input.Name, e.input.Row())
 }

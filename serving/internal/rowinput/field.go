@@ -57,8 +57,8 @@ func (b *Rows) setField(k, at int, field string) (err error) {
 	case gap && !o.Complete && (t == serving.FP32 || t == serving.FP64):
 		field = "NaN"
 	}
-	if _, err = AppendField(out, field, t); err != nil && gap && o.Complete {
-		return fmt.Errorf("%w: the value is missing: fill it in, or set a replacement with --missing", err)
+	if _, err = AppendField(out, field, t); err != nil && gap {
+		return fmt.Errorf("%w: the value is missing: fill it in%s", err, o.Remedy)
 	}
 	return err
 }

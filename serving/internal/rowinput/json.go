@@ -167,6 +167,9 @@ func (b *Rows) value(column int, v json.RawMessage) error {
 	case v[0] == '[' || v[0] == '{':
 		return fmt.Errorf("column %q: %.40s is not a single value", b.reader.Name(column), v)
 	case b.reader.plain:
+		if v[0] == 'n' && OneText(b.reader) && b.warning == "" {
+			b.warning = fmt.Sprintf("row %d is null: nulls are scored as empty texts", b.rows)
+		}
 		return b.setCell(column, unquote(v))
 	case v[0] == 'n':
 		return b.set(column, missing)

@@ -52,6 +52,7 @@ type Options struct {
 	Columns  []string // names of the columns, if the bundle has them
 	Missing  []string // replacements for missing numbers: one for all columns, or one per column
 	Complete bool     // a missing number without a replacement is an error instead of NaN
+	Remedy   string   // appended to that error
 }
 
 // New returns a plain Reader. An input with variable-length rows counts as one column.

@@ -76,9 +76,16 @@ func (r *Reader) Objects(rows []json.RawMessage) (*Rows, error) {
 	if err := r.checkSize(len(rows), size); err != nil {
 		return nil, err
 	}
+	if OneText(r) && len(rows) > 0 {
+		if _, _, err := BindKeys(r, rows[0], nil, false); err != nil {
+			return nil, &RowError{0, fmt.Errorf("%w, and %w: put it under the key %q", err, ErrText, r.Name(0))}
+		}
+	}
 	b := r.request()
 	for i, row := range rows {
-		if err := b.JSON(row); err != nil {
+		if err := b.JSON(row); err != nil && OneText(r) && (i > 0 || !bytes.Contains(row, []byte("["))) {
+			return nil, &RowError{i, fmt.Errorf("%w: %w", err, ErrText)}
+		} else if err != nil {
 			return nil, &RowError{i, err}
 		}
 	}
@@ -91,7 +98,13 @@ func (r *Reader) Objects(rows []json.RawMessage) (*Rows, error) {
 
 // CSV parses the rows of a CSV request. headed reports whether the first line was a header. Without a header, the
 // columns must be in the model's order. A plain Reader may be renamed, as by [Bind].
-func (r *Reader) CSV(body []byte) (b *Rows, headed bool, err error) {
+func (r *Reader) CSV(body []byte) (b *Rows, headed bool, err error) { return ReadCSV(r, body, "") }
+
+// ReadCSV is like [Reader.CSV], given the header parameter of text/csv (RFC 4180): "present", "absent" or "".
+func ReadCSV(r *Reader, body []byte, declared string) (b *Rows, headed bool, err error) {
+	if declared != "" && declared != "present" && declared != "absent" {
+		return nil, false, fmt.Errorf("the Content-Type has header=%.40q: want present or absent", declared)
+	}
 	var comma rune
 	if k := slices.IndexFunc(r.inputs, variable); k >= 0 {
 		return nil, false, variableError(r.inputs[k])
@@ -112,6 +125,7 @@ func (r *Reader) CSV(body []byte) (b *Rows, headed bool, err error) {
 		lines.Keep(text.InnerEmpty)
 	}
 	var columns []int
+	var first []string
 	above := 0 // leading empty rows, which count as data unless a header follows
 	for {
 		fields, err := lines.Read()
@@ -126,15 +140,23 @@ func (r *Reader) CSV(body []byte) (b *Rows, headed bool, err error) {
 		}
 		if errors.Is(err, io.EOF) && b.Len() > 0 {
 			r.warnUnseen(b)
-			b.unnamed = !headed
+			if b.unnamed = !headed; !headed && declared == "" && b.resemblesHeader(first) {
+				b.warning = "the first line looks like a header but was scored as a row: send Content-Type: text/csv; header=present, or header=absent"
+			}
 			return b, headed, nil
 		}
 		if errors.Is(err, io.EOF) {
 			err = errors.New("the request has no rows")
 		}
+		if err != nil && columns != nil && OneText(r) {
+			err = fmt.Errorf("%w: %w", err, ErrText)
+		}
 		if err == nil && columns == nil {
 			lines.Expect(len(fields))
-			if columns, headed, err = r.header(fields); headed {
+			for _, field := range fields {
+				first = append(first, strings.Clone(field))
+			}
+			if columns, headed, err = r.header(fields, declared); headed {
 				above = 0
 				continue
 			}
@@ -155,60 +177,6 @@ func (r *Reader) CSV(body []byte) (b *Rows, headed bool, err error) {
 			return nil, false, &RowError{b.Len() - 1, err}
 		}
 	}
-}
-
-// header determines a request's columns from its first line, which may be a header or data.
-func (r *Reader) header(fields []string) (columns []int, headed bool, err error) {
-	if r.plain && !slices.ContainsFunc(fields, func(field string) bool { _, _, ok := text.Float(field); return !ok }) {
-		if len(fields) != r.Width() {
-			return nil, false, &RowError{0, fmt.Errorf("has %d numbers, want %d", len(fields), r.Width())}
-		}
-		return inOrder(len(fields)), false, nil
-	}
-	names := make([]string, len(fields))
-	for k, field := range fields {
-		names[k] = text.Clean(field)
-	}
-	value := func(name string) bool { return name != "" && text.Parse(name).Kind != text.Words }
-	if r.input.Type != serving.BYTES && !Named(r, names) && len(features(names, nil)) > 0 && !slices.ContainsFunc(names, value) {
-		if columns, err = Bind(r, names, nil); err != nil {
-			return nil, false, fmt.Errorf("the request's first line %w", err)
-		}
-		return columns, true, nil
-	}
-	columns, err = r.Match(names)
-	if len(fields) == r.Width() && !r.isHeader(columns, names) {
-		return inOrder(len(fields)), false, nil
-	}
-	if err == nil {
-		err = r.lacks(columns)
-	}
-	if err != nil {
-		return nil, false, fmt.Errorf("the request's first line %w", err)
-	}
-	return columns, true, nil
-}
-
-// inOrder returns the columns 0 to n-1.
-func inOrder(n int) []int {
-	columns := make([]int, n)
-	for k := range columns {
-		columns[k] = k
-	}
-	return columns
-}
-
-// isHeader reports whether the first line of a CSV request, with the fields names, is a header. It is a header if
-// every field names a column, or if some field names a column and cannot be parsed as a value.
-func (r *Reader) isHeader(columns []int, names []string) bool {
-	for k, c := range columns {
-		input, _ := r.locate(k)
-		words := r.Categorical(k) || r.inputs[input].Type == serving.BYTES
-		if _, _, err := r.formats[k].Read(names[k]); c >= 0 && errors.Is(err, text.ErrKind) && !words {
-			return true
-		}
-	}
-	return columns != nil && !slices.Contains(columns, -1)
 }
 
 // Fields adds a row from its text fields, as in a CSV file. columns gives the model column of each field, as

@@ -38,7 +38,7 @@ type Rows struct {
 	columns     []int        // the result of Match for them
 	unseen      []*Unseen
 	unknownKeys []unknownKey
-	flattened   string // see Flattened
+	warning     string // see Warning
 
 	requested, unnamed bool // the rows come from a request; some row had no column names
 	unseenCells        []serving.Cell

@@ -1,12 +1,21 @@
 package rowinput
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/v2"
 )
+
+// ErrText is wrapped by the errors about a request that was meant as texts, as opposed to token IDs.
+var ErrText = errors.New("the model takes one text per row")
+
+// OneText reports whether r's rows are single strings.
+func OneText(r *Reader) bool {
+	return r.input.Type == serving.BYTES && r.Width() == 1 && !variable(r.input)
+}
 
 // Texts converts strings to the token IDs or hash buckets that a text model takes.
 type Texts struct {

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/gorun-ml/gorun/serving"
@@ -83,12 +84,42 @@ func (s *Set) Predict(ctx context.Context, m serving.Engine) (p *Predictions, er
 
 // Batches returns the rows as inputs for m, which must not be a tabular model.
 func (s *Set) Batches(m serving.Engine) ([][]serving.Tensor, error) {
-	m, batches, err := predict.RowsFor(s.Test, s.Columns, m, s.Prepared)
+	prepared := *s.Prepared
+	prepared.Table = &bundle.Table{Target: s.LabelColumn}
+	m, batches, err := predict.RowsFor(s.Test, s.Columns, m, &prepared)
 	tokenizer, ok := m.(texts.Engine)
-	for i := 0; ok && err == nil && i < len(batches); i++ {
-		batches[i], err = tokenizer.Reader.Read(batches[i])
+	for i, before := 0, 0; err == nil && i < len(batches); i++ {
+		if ok {
+			batches[i], err = tokenizer.Reader.Read(batches[i])
+		} else {
+			err = s.checkMissing(m, batches[i], before)
+			before += batches[i][0].Rows()
+		}
 	}
 	return batches, err
+}
+
+// checkMissing returns an error if a missing value in a batch makes m's output NaN. before rows precede the batch.
+func (s *Set) checkMissing(m serving.Engine, in []serving.Tensor, before int) error {
+	hasNaN := func(tensors []serving.Tensor, row int) bool {
+		return slices.ContainsFunc(tensors, func(t serving.Tensor) bool {
+			return numeric.IsFloat(t.Type) && len(t.Shape) > 0 && row < t.Rows() && slices.ContainsFunc(numeric.All(t.Type, t.Part(row, row+1).Data), math.IsNaN)
+		})
+	}
+	var out []serving.Tensor
+	var err error
+	for row := 0; err == nil && row < in[0].Rows(); row++ {
+		if !hasNaN(in, row) {
+			continue
+		}
+		if out == nil {
+			out, err = m.Run(in)
+		}
+		if hasNaN(out, row) {
+			err = fmt.Errorf("%s, row %d has a missing value, for which the model returns NaN: fill it in, or leave the row out", s.Test, before+row+1)
+		}
+	}
+	return err
 }
 
 // add appends the predictions in a batch of outputs to p.

@@ -1,11 +1,11 @@
 package parquet
 
 import (
-	"encoding/base64"
-	"encoding/binary"
 	"time"
 
 	"github.com/parquet-go/parquet-go"
+
+	"github.com/gorun-ml/gorun/internal/formats/arrowschema"
 )
 
 // arrowField holds the information that the Arrow schema adds to a column's Parquet type. pyarrow, polars and
@@ -27,64 +27,55 @@ const (
 	arrowLargeList     = 21
 )
 
-// arrowFields returns the fields of a file's Arrow schema by column name, or nil if there is no schema. It panics
+// arrowFields returns the fields of a file's Arrow schema by column name, or none if there is no schema. It panics
 // on a corrupt schema, as the readers of Parquet's own metadata do.
 func arrowFields(f *parquet.File) map[string]arrowField {
 	encoded, _ := f.Lookup("ARROW:schema")
-	message, err := base64.StdEncoding.DecodeString(encoded)
-	if err != nil || len(message) < 8 {
-		return nil
-	}
-	if binary.LittleEndian.Uint32(message) == 0xffffffff { // the continuation marker, before the length
-		message = message[4:]
-	}
-	root := flat{bytes: message[4:]}
-	schema, _ := root.follow(0).table(2)
+	schema, budget := arrowschema.Fields(encoded)
 	fields := map[string]arrowField{}
-	budget := len(message) // fields may share children, so a damaged schema could expand without end
-	var walk func(field flat, name string)
-	walk = func(field flat, name string) {
+	var walk func(field arrowschema.Table, name string)
+	walk = func(field arrowschema.Table, name string) {
 		budget--
 		if budget < 0 {
 			panic("its Arrow schema has a cycle")
 		}
-		switch field.number(2, 0) {
+		switch field.Number(2, 0) {
 		case arrowList, arrowFixedSizeList, arrowLargeList:
-			for _, element := range field.tables(5) {
+			for _, element := range field.Tables(5) {
 				walk(element, name)
 			}
 		case arrowStruct:
-			for _, child := range field.tables(5) {
-				walk(child, name+"."+child.text(0))
+			for _, child := range field.Tables(5) {
+				walk(child, name+"."+child.Text(0))
 			}
 		default:
-			fields[name] = arrowField{field.slot(4) > 0, arrowLogicalType(field)}
+			fields[name] = arrowField{field.Has(4), arrowLogicalType(field)}
 		}
 	}
-	for _, field := range schema.tables(1) {
-		walk(field, field.text(0))
+	for _, field := range schema {
+		walk(field, field.Text(0))
 	}
 	return fields
 }
 
-func arrowLogicalType(field flat) logicalType {
+func arrowLogicalType(field arrowschema.Table) logicalType {
 	const second, millisecond = 0, 1
 	units := [...]time.Duration{time.Second, time.Millisecond, time.Microsecond, time.Nanosecond}
-	t, ok := field.table(3)
+	t, ok := field.Table(3)
 	if !ok {
 		return logicalType{}
 	}
-	switch field.number(2, 0) {
+	switch field.Number(2, 0) {
 	case arrowDuration:
-		return logicalType{kind: duration, unit: units[t.number(0, millisecond)]}
+		return logicalType{kind: duration, unit: units[t.Number(0, millisecond)]}
 	case arrowTime: // Parquet has a type for all units but seconds
-		if t.number(0, millisecond) == second {
+		if t.Number(0, millisecond) == second {
 			return logicalType{kind: clock, unit: time.Second}
 		}
 	case arrowTimestamp:
-		return logicalType{kind: instant, unit: units[t.number(0, second)], zone: zoneOf(t.text(1))}
+		return logicalType{kind: instant, unit: units[t.Number(0, second)], zone: zoneOf(t.Text(1))}
 	case arrowDate:
-		if t.number(0, millisecond) == millisecond {
+		if t.Number(0, millisecond) == millisecond {
 			return logicalType{kind: date, perDay: 86400e3}
 		}
 	}
@@ -149,59 +140,4 @@ func (c column) refined(a arrowField) column {
 	}
 	c.zone = a.zone
 	return c
-}
-
-// flat is a FlatBuffers table.
-type flat struct {
-	bytes []byte
-	at    int
-}
-
-func (t flat) word(at int) int { return int(int32(binary.LittleEndian.Uint32(t.bytes[at:]))) }
-
-// follow returns the FlatBuffers object that the offset stored at position at points to.
-func (t flat) follow(at int) flat { return flat{t.bytes, at + t.word(at)} }
-
-// slot returns the position of field i, or 0 if the table lacks it.
-func (t flat) slot(i int) int {
-	vtable := t.bytes[t.at-t.word(t.at):]
-	if 4+2*i >= int(binary.LittleEndian.Uint16(vtable)) {
-		return 0
-	}
-	if offset := int(binary.LittleEndian.Uint16(vtable[4+2*i:])); offset > 0 {
-		return t.at + offset
-	}
-	return 0
-}
-
-// number returns field i of the FlatBuffers table, or the second argument if the field is absent. The field must be
-// an enumeration with fewer than 256 members.
-func (t flat) number(i, otherwise int) int {
-	if at := t.slot(i); at > 0 {
-		return int(t.bytes[at])
-	}
-	return otherwise
-}
-
-func (t flat) table(i int) (flat, bool) {
-	if at := t.slot(i); at > 0 {
-		return t.follow(at), true
-	}
-	return flat{}, false
-}
-
-func (t flat) text(i int) string {
-	s, ok := t.table(i)
-	if !ok {
-		return ""
-	}
-	return string(t.bytes[s.at+4:][:t.word(s.at)])
-}
-
-func (t flat) tables(i int) (all []flat) {
-	vector, ok := t.table(i)
-	for k := 0; ok && k < t.word(vector.at); k++ {
-		all = append(all, t.follow(vector.at+4+4*k))
-	}
-	return all
 }

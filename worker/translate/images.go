@@ -101,6 +101,10 @@ func (g *graph) kept(o op.Conv2D, filter Value) op.Op {
 
 // Run computes the convolution with the cached filters.
 func (o fixedConv) Run(c *op.Call) {
+	if o.pointwise(c) {
+		o.runPointwise(c)
+		return
+	}
 	c.Work.Convolution.Filters = o.filters
 	defer func() { c.Work.Convolution.Filters = nil }()
 	o.Conv2D.Run(c)

@@ -6,6 +6,6 @@ cd "$(dirname "$0")/../.."
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 python=$(scripts/lib/torch peft)
-packages=$(scripts/lib/pip "$python" --lock onnx)
+packages=$(scripts/lib/pip "$python" onnx onnxruntime==1.32.0)
 make -s build >&2
 PYTHONPATH=$packages "$python" benchmarks/onnx/served.py bin/gorun "$scratch" "${ROUNDS:-9}"

@@ -68,7 +68,7 @@ func (p *Plan) countCells() error {
 	case tablefile.JSONL:
 		return p.scanJSONL()
 	case tablefile.Libsvm:
-		if !p.Tabular { // nothing says whether the first index is 0 or 1
+		if !p.Tabular { // the first index could be 0 or 1
 			return fmt.Errorf("%s is libsvm, which only models from gorun learn accept: give the rows as CSV, JSON Lines, Parquet or NPY", p.Input)
 		}
 		return p.scanLines(func([]byte) error { return nil })

@@ -13,7 +13,7 @@ import (
 // tolerance is the error up to which a network's numbers count as unchanged, in standard deviations of the original's.
 const tolerance = 0.1
 
-// A result is what one variant predicted for a test set.
+// A result holds the predictions of one variant for a test set.
 type result struct {
 	set *testset.Set
 	*testset.Predictions

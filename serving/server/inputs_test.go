@@ -47,7 +47,7 @@ func (m witness) Run(in []serving.Tensor) ([]serving.Tensor, error) {
 }
 
 // everyWay sends a sample to a model in every file format and by every route. It returns the lines of each answer,
-// followed by any warnings, or the error. flat says whether to include the formats that have no arrays.
+// followed by any warnings, or the error. If flat is set, it includes the formats that have no arrays.
 func everyWay(t *testing.T, m witness, p *bundle.Preprocessing, s sample, flat bool) map[string]string {
 	t.Helper()
 	dir, got := t.TempDir(), make(map[string]string)
